@@ -17,6 +17,7 @@ import { InvalidationLog } from './redis-tier/invalidation-log.js'
 import { decodeRecord, encodeRecord, versionBytes } from './redis-tier/record.js'
 import { Watcher } from './redis-tier/watcher.js'
 import { tierTimeoutMsDefault, withTimeout } from './redis-tier/with-timeout.js'
+import { isOutOfMemory, ValueWriter, writeTombstone } from './redis-tier/writes.js'
 
 export type { RedisClient }
 
@@ -55,19 +56,14 @@ const pauseMs: Millis = 1_000
  * detect whether another host has changed it.
  */
 const spareMsMax: Millis = 30_000
-/** How long Redis keeps the tombstone that records who deleted a value. */
-const removedMs: Millis = 600_000
 /** The maximum number of loads in flight whose versions are remembered. */
 const foundMax = 10_000
 
-/**
- * A compare-and-set script. It writes a value only if the key has the expected version, which is the first
- * bytes of its record, or empty if the key is absent.
- */
-const setIfUnchanged = `
-if redis.call('GETRANGE', KEYS[1], 0, ${versionBytes - 1}) ~= ARGV[1] then return 0 end
-if ARGV[3] == '' then redis.call('SET', KEYS[1], ARGV[2]) else redis.call('SET', KEYS[1], ARGV[2], 'PX', ARGV[3]) end
-return 1`
+/** The state of a key in Redis before its loader ran. */
+interface Found {
+  readonly version: Buffer
+  readonly epoch: bigint
+}
 
 class RedisTier<T> implements Tier<T> {
   private readonly prefix: Buffer
@@ -76,8 +72,10 @@ class RedisTier<T> implements Tier<T> {
   private writer: Buffer = randomBytes(8)
   private log: InvalidationLog
   private watcher: Watcher | undefined
-  /** The version that each load in flight found in Redis, by key. */
-  private readonly found = new Map<string, Buffer>()
+  private changed: ((what: TierChange) => void) | undefined
+  private readonly values: ValueWriter
+  /** The state that each load in flight found in Redis, by key. */
+  private readonly found = new Map<string, Found>()
   private pausedUntil: Millis = 0
 
   constructor(
@@ -88,7 +86,8 @@ class RedisTier<T> implements Tier<T> {
     this.prefix = Buffer.from(redis.keyPrefix + prefix)
     // This cannot collide with a cache key, because a cache key that starts with NUL contains a second NUL.
     this.logKey = this.keyOf('\0invalidations')
-    this.log = new InvalidationLog(redis, this.logKey, this.writer, () => {})
+    this.log = new InvalidationLog(redis, this.logKey, this.writer, timeout, () => {})
+    this.values = new ValueWriter(redis)
   }
 
   /** Returns the Redis key for a cache key, which is a binary string with one character per byte. */
@@ -97,48 +96,80 @@ class RedisTier<T> implements Tier<T> {
   }
 
   async get(key: string, signal: AbortSignal): Promise<TierEntry<T> | undefined> {
+    const { log } = this
     this.found.delete(key)
     const [stored] = await this.load(signal, () =>
-      Promise.all([this.redis.send(['GET'], this.keyOf(key)) as Promise<Buffer | null>, this.log.read()]),
+      Promise.all([this.redis.send(['GET'], this.keyOf(key)) as Promise<Buffer | null>, log.read()]),
     )
-    this.found.set(key, Buffer.from(stored?.subarray(0, versionBytes) ?? []))
+    this.found.set(key, { version: Buffer.from(stored?.subarray(0, versionBytes) ?? []), epoch: log.epoch })
     if (this.found.size > foundMax) this.found.delete(this.found.keys().next().value as string)
     const record = stored === null ? undefined : decodeRecord(stored)
-    if (record === undefined || this.log.isVoid(record)) return undefined
+    if (record === undefined || log.isVoid(record)) return undefined
     const { expiresAt, tags } = record
     return { value: record.value as T, expiresAt, tags }
   }
 
   async set(key: string, value: T, { expiresAt, tags, isLoaded }: TierSetOptions): Promise<void> {
     const encoded = encodeValue(value, 'auto', Number.POSITIVE_INFINITY)
-    const record = () =>
-      encodeRecord({ writer: this.writer, expiresAt, tags, epoch: this.log.epoch }, encoded)
-    const keptMs = keptMsOf(expiresAt)
+    const writeAt = (epoch: bigint) => ({
+      record: encodeRecord({ writer: this.writer, expiresAt, tags, epoch }, encoded),
+      keptMs: keptMsOf(expiresAt),
+    })
     const redisKey = this.keyOf(key)
     if (!isLoaded) {
-      await this.request(async () => {
+      await this.request(async (deadline) => {
+        const { log } = this
         // Update the epoch first, because the value is newer than all invalidations so far.
-        await this.log.read()
-        await this.redis.send(['SET'], redisKey, [record(), ...(keptMs === '' ? [] : ['PX', keptMs])])
+        await log.read()
+        try {
+          await this.values.store(redisKey, writeAt(log.epoch), deadline)
+        } catch (error) {
+          // A full server has no room for the new value, but must not keep the old one.
+          if (isOutOfMemory(error) && now() < deadline) await this.writeTombstone(key)
+          throw error
+        }
       })
       return
     }
-    const version = this.found.get(key)
+    const found = this.found.get(key)
     this.found.delete(key)
     // Without a version, the load bypassed the tier, which may have a newer value.
-    if (version === undefined) return
-    const args = [version, record(), keptMs]
-    await this.load(undefined, () => this.redis.send(['EVAL', setIfUnchanged, '1'], redisKey, args))
+    if (found === undefined) return
+    const write = { ...writeAt(found.epoch), version: found.version }
+    await this.load(undefined, (deadline) => this.values.store(redisKey, write, deadline))
   }
 
   async delete(key: string): Promise<void> {
-    const { writer, log } = this
-    const record = encodeRecord({ writer, expiresAt: undefined, tags: [], epoch: log.epoch })
-    await this.request(() => this.redis.send(['SET'], this.keyOf(key), [record, 'PX', String(removedMs)]))
+    await this.remove({ keys: [key] }, () => this.writeTombstone(key))
+  }
+
+  private writeTombstone(key: string): Promise<void> {
+    const record = encodeRecord({
+      writer: this.writer,
+      expiresAt: undefined,
+      tags: [],
+      epoch: this.log.epoch,
+    })
+    return writeTombstone(this.redis, this.keyOf(key), record)
   }
 
   async invalidate(tags: readonly string[] | undefined, how: 'stale' | 'gone'): Promise<void> {
-    await this.request(() => this.log.add({ tags, how }))
+    await this.remove({ tags: tags ?? 'all', how }, () => this.log.append({ tags, how }))
+  }
+
+  /**
+   * Sends a removal. The watcher ignores this process's own writes, so a removal that ends after its call has
+   * failed is reported to the cache from here.
+   */
+  private async remove(change: TierChange, send: () => Promise<void>): Promise<void> {
+    let hasFailed = false
+    const reportIfLate = () => hasFailed && this.changed?.(change)
+    try {
+      await this.request(() => send().finally(reportIfLate))
+    } catch (error) {
+      hasFailed = true
+      throw error
+    }
   }
 
   watch(changed: (what: TierChange) => void, lost: () => void, process: string): () => void {
@@ -148,39 +179,59 @@ class RedisTier<T> implements Tier<T> {
     }
     const { redis, prefix, timeout, logKey } = this
     const writer = createHash('sha256').update(process).digest().subarray(0, 8)
-    const log = new InvalidationLog(redis, logKey, writer, (entry) => {
+    const log = new InvalidationLog(redis, logKey, writer, timeout, (entry) => {
       if (entry === undefined) lost()
       else changed({ tags: entry.tags ?? 'all', how: entry.how })
     })
     const watcher = new Watcher({ redis, prefix, timeout, log, logKey, writer }, changed, lost)
-    Object.assign(this, { writer, log, watcher })
+    Object.assign(this, { writer, log, watcher, changed })
     return () => {
       watcher.close()
-      this.watcher = undefined
+      if (this.watcher === watcher) Object.assign(this, { watcher: undefined, changed: undefined })
     }
   }
 
   /** Runs a request for a load, which can do without the tier. Fails fast if the server just timed out. */
-  private async load<R>(signal: AbortSignal | undefined, work: () => Promise<R>): Promise<R> {
+  private async load<R>(signal: AbortSignal | undefined, work: (deadline: Millis) => Promise<R>): Promise<R> {
     if (now() < this.pausedUntil) throw new RingspunError('tier-failed', 'Redis timed out a moment ago')
+    // A primary that has been replaced may still return values that were deleted on its successor.
+    if (this.watcher?.isInDoubt)
+      throw new RingspunError('tier-failed', 'the primaries of the Redis Cluster could not be confirmed')
     return this.request(work, signal, () => {
       this.pausedUntil = now() + pauseMs
     })
   }
 
-  /** Runs `work` once the watcher is receiving changes. The timeout includes that wait. */
-  private request<R>(work: () => Promise<R>, signal?: AbortSignal, onLate?: () => void): Promise<R> {
+  /**
+   * Runs `work` once the watcher is receiving changes, unless the request has failed by then. The timeout
+   * includes that wait, and ends at the deadline that `work` receives.
+   */
+  private async request<R>(
+    work: (deadline: Millis) => Promise<R>,
+    signal?: AbortSignal,
+    onLate?: () => void,
+  ): Promise<R> {
+    const { watcher, timeout } = this
+    const deadline = now() + timeout
+    let hasFailed = false
     const whenReady = async () => {
-      await this.watcher?.ready()
-      return work()
+      await watcher?.ready()
+      if (hasFailed) throw new RingspunError('tier-failed', 'the request has already failed')
+      return work(deadline)
     }
-    return withTimeout(this.timeout, whenReady, signal, onLate)
+    try {
+      return await withTimeout(timeout, whenReady, signal, onLate)
+    } catch (error) {
+      hasFailed = true
+      watcher?.requestFailed()
+      throw error
+    }
   }
 }
 
-/** Returns the PX argument for a value, or '' if it never expires. */
-function keptMsOf(expiresAt: Millis | undefined): string {
-  if (expiresAt === undefined) return ''
+/** Returns how long Redis keeps a value, or undefined if the value never expires. */
+function keptMsOf(expiresAt: Millis | undefined): Millis | undefined {
+  if (expiresAt === undefined) return undefined
   const lifetimeMs = Math.max(1, Math.ceil(expiresAt - Date.now()))
-  return String(lifetimeMs + Math.min(lifetimeMs, spareMsMax))
+  return lifetimeMs + Math.min(lifetimeMs, spareMsMax)
 }

@@ -24,6 +24,22 @@ export interface RedisCommands {
   send(command: readonly Argument[], key: Buffer, args?: readonly Argument[]): Promise<unknown>
   /** Returns the servers that accept writes: the single server, or the known masters of a cluster. */
   servers(): readonly RedisServer[]
+  /** True until the application connects the client or, with ioredis's `lazyConnect`, sends a command. */
+  isUnopened(): boolean
+  /** Undefined for a single server. */
+  readonly cluster?: RedisClusterCommands
+}
+
+export interface RedisClusterCommands {
+  /** Sends a command to one of `servers`, on the client's own connection. */
+  sendTo(address: string, args: readonly string[]): Promise<unknown>
+  /** Translates the `host:port` that a server announces to its address in `servers`. */
+  addressOf(announced: string): string
+  /**
+   * Makes the client reload its slots, unless the application has closed it. `informed` is the address of a
+   * server that knows of a change, if there is one.
+   */
+  rediscover(informed: string | undefined): void
 }
 
 export interface RedisServer {
@@ -43,7 +59,8 @@ export interface RedisConnection {
 export function commandsOf(client: RedisClient): RedisCommands {
   if (typeof client?.duplicate === 'function') {
     checkPeerVersion('callBuffer' in client ? 'ioredis' : 'redis')
-    if ('callBuffer' in client) return ioredisCommands(client as Ioredis)
+    if ('callBuffer' in client)
+      return 'nodes' in client ? ioredisClusterCommands(client as never) : ioredisCommands(client as never)
     // A `createSentinel` client is unsupported: it sends commands differently, and has no connection of its
     // own.
     if ('sendCommand' in client && !('getMasterNode' in client)) {
@@ -60,12 +77,27 @@ export function commandsOf(client: RedisClient): RedisCommands {
 // ioredis
 
 interface Ioredis extends RedisClient {
-  readonly options: { readonly keyPrefix?: Argument | undefined }
+  readonly options: {
+    readonly keyPrefix?: Argument | undefined
+    readonly host?: string
+    readonly port?: number
+  }
+  readonly status: string
   callBuffer(command: Argument, ...args: readonly Argument[]): Promise<unknown>
   sendCommand(command: IoredisCommand): Promise<unknown>
   duplicate(options: object): IoredisConnection
-  /** Present only on a cluster client. */
-  nodes?(role: 'master'): readonly Ioredis[]
+}
+
+type NatTarget = { readonly host: string; readonly port: number } | null | undefined
+
+interface IoredisCluster extends Ioredis {
+  readonly options: Ioredis['options'] & {
+    readonly natMap?: Readonly<Record<string, NatTarget>> | ((announced: string) => NatTarget)
+  }
+  /** The addresses of each slot's servers, beginning with its master. */
+  readonly slots: readonly (readonly string[] | undefined)[]
+  nodes(role: 'all'): readonly Ioredis[]
+  refreshSlotsCache(): void
 }
 
 interface IoredisCommand {
@@ -82,13 +114,43 @@ interface IoredisConnection extends Ioredis {
 }
 
 function ioredisCommands(client: Ioredis): RedisCommands {
-  const single = [ioredisServer(client)]
+  const single = [ioredisServer('', () => client)]
   const caller = masterCaller(client)
   return {
     keyPrefix: textOf(client.options.keyPrefix),
     send: ([name = '', ...rest], key, args = []) =>
       caller.callBuffer(name.toString().toLowerCase(), ...rest, key, ...args),
-    servers: () => client.nodes?.('master').map(ioredisServer) ?? single,
+    servers: () => single,
+    isUnopened: () => client.status === 'wait',
+  }
+}
+
+/**
+ * The masters come from the slots. The client's list of nodes lacks each master whose connection has closed,
+ * and at first consists of the startup nodes, which may be replicas.
+ */
+function ioredisClusterCommands(client: IoredisCluster): RedisCommands {
+  const nodeAt = (address: string) =>
+    client.nodes('all').find(({ options }) => `${options.host}:${options.port}` === address) ??
+    notConnected(address)
+  return {
+    ...ioredisCommands(client),
+    servers() {
+      const masters = new Set<string>()
+      if (client.status !== 'end') for (const slot of client.slots) if (slot?.[0]) masters.add(slot[0])
+      return Array.from(masters, (address) => ioredisServer(address, () => nodeAt(address)))
+    },
+    cluster: {
+      sendTo: async (address, [name = '', ...args]) => nodeAt(address).callBuffer(name, ...args),
+      addressOf(announced) {
+        const { natMap } = client.options
+        const target = typeof natMap === 'function' ? natMap(announced) : natMap?.[announced]
+        return target ? `${target.host}:${target.port}` : announced
+      },
+      rediscover() {
+        if (client.status === 'ready') client.refreshSlotsCache()
+      },
+    },
   }
 }
 
@@ -107,12 +169,11 @@ function masterCaller(client: Ioredis): Ioredis {
   return Object.create(client, { options: { value: options }, sendCommand: { value: sendCommand } })
 }
 
-function ioredisServer(client: Ioredis): RedisServer {
-  const { host = '', port = '', path = '' } = client.options as Record<string, unknown>
+function ioredisServer(address: string, clientOf: () => Ioredis): RedisServer {
   return {
-    address: `${host}:${port}${path}`,
+    address,
     async connect(connectTimeout, ended) {
-      const connection = client.duplicate({
+      const connection = clientOf().duplicate({
         protocol: 2,
         keyPrefix: '',
         lazyConnect: true,
@@ -147,12 +208,12 @@ function ioredisServer(client: Ioredis): RedisServer {
 
 interface NodeRedis extends RedisClient {
   readonly options?: { readonly keyPrefix?: Argument | undefined; readonly socket?: object | undefined }
+  readonly isOpen: boolean
   sendCommand(args: readonly Argument[], options?: object): Promise<unknown>
   duplicate(options: object): NodeRedisConnection
 }
 
 interface NodeRedisConnection extends NodeRedis {
-  readonly isOpen: boolean
   on(event: string, listener: (...args: never[]) => void): unknown
   connect(): Promise<unknown>
   subscribe(channel: string, onMessage: (message: unknown) => void, buffers: true): Promise<void>
@@ -162,6 +223,10 @@ interface NodeRedisConnection extends NodeRedis {
 }
 
 interface NodeRedisCluster extends RedisClient {
+  /** node-redis has no public way to read a cluster's options or to reload its slots. */
+  readonly _options?: { readonly keyPrefix?: Argument | undefined }
+  readonly _slots?: { rediscover?(startWith: NodeRedis): Promise<unknown> }
+  readonly isOpen: boolean
   readonly masters: readonly { readonly address: string }[]
   sendCommand(key: Buffer, isReadonly: boolean, args: readonly Argument[], options: object): Promise<unknown>
   nodeClient(master: object): Promise<NodeRedis> | NodeRedis
@@ -176,15 +241,30 @@ function nodeRedisCommands(client: NodeRedis): RedisCommands {
     keyPrefix: textOf(client.options?.keyPrefix),
     send: (command, key, args = []) => client.sendCommand([...command, key, ...args], asBuffers),
     servers: () => [server],
+    isUnopened: () => !client.isOpen,
   }
 }
 
 function nodeRedisClusterCommands(client: NodeRedisCluster): RedisCommands {
+  // `nodeClient` would open a connection to a master that the client has dropped, and never close it.
+  const nodeAt = async (address: string) =>
+    client.nodeClient(client.masters.find((master) => master.address === address) ?? notConnected(address))
   return {
-    keyPrefix: '',
+    keyPrefix: textOf(client._options?.keyPrefix),
     send: (command, key, args = []) => client.sendCommand(key, false, [...command, key, ...args], asBuffers),
-    servers: () =>
-      client.masters.map((master) => nodeRedisServer(master.address, () => client.nodeClient(master))),
+    servers: () => client.masters.map(({ address }) => nodeRedisServer(address, () => nodeAt(address))),
+    isUnopened: () => !client.isOpen,
+    cluster: {
+      sendTo: async (address, args) => (await nodeAt(address)).sendCommand(args),
+      addressOf: (announced) => announced,
+      rediscover(informed) {
+        // Left to choose a server, the client may wait forever for one that hangs.
+        if (informed === undefined) return
+        nodeAt(informed)
+          .then((node) => client.isOpen && client._slots?.rediscover?.(node))
+          .catch(() => {})
+      },
+    },
   }
 }
 
@@ -236,8 +316,12 @@ async function connected(
   }
 }
 
+function notConnected(address: string): never {
+  throw new RingspunError('tier-failed', `the client has no connection to the primary ${address}`)
+}
+
 /** Ignores a permission error, which still proves that the server is responding. */
-function unlessRefused(error: unknown): void {
+export function unlessRefused(error: unknown): void {
   if (!String(error).includes('NOPERM')) throw error
 }
 

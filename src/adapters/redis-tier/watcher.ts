@@ -2,15 +2,21 @@
 // keys that this process wrote and keys that expired, so the watcher reads each key's header to find its
 // writer.
 //
-// Invariant: every change by another process is reported. When in doubt, the watcher reports a change.
+// Silence does not prove that nothing has changed. At regular intervals, the watcher therefore verifies that
+// every listener is connected, and that the primaries of a cluster are the servers to which it listens.
+//
+// Invariant: within `verifyEveryMs` and two timeouts of a change by another process, the watcher reports that
+// change or calls `lost`.
 
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import type { TierChange } from '../../client/cache/api.js'
-import { clearInterval, clearTimeout, setInterval, setTimeout } from '../../runtime/threads/clock.js'
-import type { RedisCommands, RedisConnection, RedisServer } from './client.js'
+import { clearInterval, now, setInterval } from '../../runtime/threads/clock.js'
+import type { RedisCommands } from './client.js'
 import type { InvalidationLog } from './invalidation-log.js'
+import { Listener } from './listener.js'
 import { isWrittenBy, versionBytes } from './record.js'
+import { confirmPrimaries } from './topology.js'
 import { withTimeout } from './with-timeout.js'
 
 export interface Watched {
@@ -23,7 +29,9 @@ export interface Watched {
   readonly writer: Buffer
 }
 
-/** How often to check whether a cluster's masters have changed. */
+/** How often the watcher verifies that it receives all changes. Each failure makes the cache stale. */
+export const verifyEveryMs: Millis = 5_000
+/** How often the watcher follows the client's list of primaries, and tries to recover from a failure. */
 const refreshEveryMs: Millis = 1_000
 /** The number of keys to check concurrently. */
 const keysAtOnce = 1_000
@@ -31,16 +39,27 @@ const keysAtOnce = 1_000
 export class Watcher {
   /** The listener for each server, by address. */
   private readonly listeners = new Map<string, Listener>()
-  private readonly timer: NodeJS.Timeout
+  private readonly timers: readonly NodeJS.Timeout[]
+  private hasHadListeners = false
+  /** True once the listeners have connected and the log has been read. */
+  private hasStarted = false
+  /** True if the cache may have stored a value before the watcher had started. */
+  private hasMissedStart = false
+  private survey: Promise<void> | undefined
+  private isClosed = false
+  /** True while the client may be sending commands to a server that is no longer a primary. */
+  isInDoubt = false
 
   constructor(
     private readonly watched: Watched,
     private readonly changed: (what: TierChange) => void,
-    private readonly lost: () => void,
+    private readonly onLost: () => void,
   ) {
-    this.refresh()
-    this.timer = setInterval(() => this.refresh(), refreshEveryMs)
-    this.timer.unref()
+    this.timers = [
+      setInterval(() => this.recover(), refreshEveryMs).unref(),
+      setInterval(() => void this.verify(), verifyEveryMs).unref(),
+    ]
+    this.recover()
   }
 
   /** Resolves once changes are being received from every server. Rejects while any is disconnected. */
@@ -50,25 +69,86 @@ export class Watcher {
       // A cluster client discovers its servers only with the first command.
       await redis.send(['EXISTS'], logKey)
       this.refresh()
+      if (this.listeners.size === 0) throw new RingspunError('tier-failed', 'the client knows no primary')
     }
     for (const { ready } of this.listeners.values()) await ready
   }
 
+  /** Called when a request has failed, after which the cache loads and stores the value itself. */
+  requestFailed(): void {
+    this.hasMissedStart ||= !this.hasStarted
+  }
+
   close(): void {
-    clearInterval(this.timer)
+    this.isClosed = true
+    for (const timer of this.timers) clearInterval(timer)
     for (const listener of this.listeners.values()) listener.close()
   }
 
+  private readonly lost = (): void => {
+    if (!this.isClosed) this.onLost()
+  }
+
+  private recover(): void {
+    this.refresh()
+    // A command would connect a client that the application has not connected yet.
+    if (this.watched.redis.isUnopened()) return
+    // `verify` reports the failures that last.
+    this.start().catch(() => {})
+    if (this.isInDoubt) this.confirmPrimaries().catch(() => {})
+  }
+
+  private async verify(): Promise<void> {
+    this.refresh()
+    const listeners = Array.from(this.listeners.values(), (listener) => listener.confirm())
+    try {
+      const all = Promise.all([...listeners, this.ready(), this.start(), this.confirmPrimaries()])
+      await withTimeout(this.watched.timeout, () => all)
+    } catch {
+      this.requestFailed()
+      this.lost()
+    }
+  }
+
+  /** Reads the log for the first time, even if no call needs it, since only later entries are reported. */
+  private async start(): Promise<void> {
+    if (this.hasStarted) return
+    await this.ready()
+    if (this.watched.log.epoch === 0n) await this.watched.log.read()
+    this.hasStarted = true
+    if (this.hasMissedStart) this.lost()
+    this.hasMissedStart = false
+  }
+
+  private confirmPrimaries(): Promise<void> {
+    const { redis, timeout } = this.watched
+    const end = (isInDoubt: boolean) => {
+      if (this.isInDoubt && !isInDoubt) this.lost()
+      this.isInDoubt = isInDoubt
+      this.survey = undefined
+    }
+    this.survey ??= confirmPrimaries(redis, timeout).then(
+      () => end(false),
+      (error: unknown) => {
+        end(true)
+        throw error
+      },
+    )
+    return this.survey
+  }
+
+  /** Listens to exactly those servers that the client takes for the primaries. */
   private refresh(): void {
+    if (this.isClosed) return
     const { redis, prefix, timeout } = this.watched
     const servers = redis.servers()
-    const isFirst = this.listeners.size === 0
     for (const server of servers) {
       if (this.listeners.has(server.address)) continue
       const events = { changed: (keys: readonly Buffer[]) => void this.checkKeys(keys), lost: this.lost }
-      const listener = new Listener(server, prefix.toString(), timeout, events, !isFirst)
+      const listener = new Listener(server, prefix.toString(), timeout, events, this.hasHadListeners)
       this.listeners.set(server.address, listener)
     }
+    this.hasHadListeners ||= servers.length > 0
     for (const [address, listener] of this.listeners) {
       if (servers.some((server) => server.address === address)) continue
       listener.close()
@@ -77,152 +157,31 @@ export class Watcher {
     }
   }
 
+  /** Keys that are still unchecked after the timeout count as changed. */
   private async checkKeys(keys: readonly Buffer[]): Promise<void> {
+    const deadline = now() + this.watched.timeout
     for (let start = 0; start < keys.length; start += keysAtOnce)
-      await Promise.all(keys.slice(start, start + keysAtOnce).map((key) => this.checkKey(key)))
+      await Promise.all(keys.slice(start, start + keysAtOnce).map((key) => this.checkKey(key, deadline)))
   }
 
-  private async checkKey(key: Buffer): Promise<void> {
-    const { redis, prefix, timeout, log, logKey, writer } = this.watched
+  private async checkKey(key: Buffer, deadline: Millis): Promise<void> {
+    const { redis, prefix, log, logKey, writer } = this.watched
+    const inTime = <R>(request: () => Promise<R>) => {
+      const ms = Math.ceil(deadline - now())
+      return ms > 0 ? withTimeout(ms, request) : Promise.reject(new Error('the check is overdue'))
+    }
     if (key.equals(logKey)) {
-      await withTimeout(timeout, () => log.read()).catch(() => this.lost())
+      await inTime(() => log.read()).catch(this.lost)
       return
     }
     const text = key.toString('latin1', prefix.length)
     try {
       const range = ['0', String(versionBytes - 1)]
-      const version = (await withTimeout(timeout, () => redis.send(['GETRANGE'], key, range))) as Buffer
+      const version = (await inTime(() => redis.send(['GETRANGE'], key, range))) as Buffer
       if (version.length === 0) this.changed({ missing: [text] })
       else if (!isWrittenBy(writer, version)) this.changed({ keys: [text] })
     } catch {
       this.changed({ keys: [text] })
     }
-  }
-}
-
-// Receives key invalidations from one Redis server, using CLIENT TRACKING on a dedicated connection. It
-// reconnects when that connection closes.
-//
-// Invariant: while the listener is `ready`, it receives every change. `lost` is called after each period in
-// which it was not.
-
-export interface ListenerEvents {
-  /** Called with the full names of the changed keys. */
-  changed(keys: readonly Buffer[]): void
-  lost(): void
-}
-
-/** The channel on which Redis publishes invalidated keys. */
-const channel = '__redis__:invalidate'
-const pingEveryMs: Millis = 5_000
-const retryMsMin: Millis = 100
-const retryMsMax: Millis = 5_000
-
-class Listener {
-  private connection: RedisConnection | undefined
-  private timer: NodeJS.Timeout | undefined
-  private retryMs = retryMsMin
-  private isClosed = false
-  /** Pending while the first connection is opening, and rejected while there is no connection. */
-  ready: Promise<void>
-
-  /** `hasMissed` is true if keys may already have changed on this server unnoticed. */
-  constructor(
-    private readonly server: RedisServer,
-    private readonly prefix: string,
-    private readonly timeout: Millis,
-    private readonly events: ListenerEvents,
-    private hasMissed: boolean,
-  ) {
-    this.ready = this.open()
-    this.ready.catch(() => {})
-  }
-
-  close(): void {
-    this.isClosed = true
-    clearTimeout(this.timer)
-    this.connection?.close()
-  }
-
-  private async open(): Promise<void> {
-    let connection: RedisConnection | undefined
-    let isOver = false
-    const ended = () => {
-      isOver = true
-      this.ended(connection)
-    }
-    try {
-      await withTimeout(this.timeout, async () => {
-        connection = await this.server.connect(this.timeout, ended)
-        if (!isOver) await this.track(connection)
-        if (isOver) connection.close()
-      })
-      if (isOver || this.isClosed) throw new RingspunError('tier-failed', 'the connection was closed')
-    } catch (error) {
-      isOver = true
-      connection?.close()
-      this.retry(error)
-      throw error
-    }
-    this.connection = connection
-    this.retryMs = retryMsMin
-    if (this.hasMissed) this.events.lost()
-    this.pingLater()
-  }
-
-  /** Starts tracking. The connection redirects invalidations to itself, so one RESP2 connection suffices. */
-  private async track(connection: RedisConnection): Promise<void> {
-    const id = String(await connection.send(['CLIENT', 'ID']))
-    try {
-      await connection.send(['CLIENT', 'TRACKING', 'ON', 'REDIRECT', id, 'BCAST', 'PREFIX', this.prefix])
-    } catch (error) {
-      const reason = `the server refuses CLIENT TRACKING, which requires Redis 6 or later: ${String(error)}`
-      throw new RingspunError('tier-failed', reason, {}, error)
-    }
-    await connection.subscribe(channel, (message) => {
-      // A message without a list stands for all keys on the server.
-      if (Array.isArray(message)) this.events.changed(message)
-      else this.events.lost()
-    })
-  }
-
-  private ended(connection: RedisConnection | undefined): void {
-    if (connection === undefined || connection !== this.connection) return
-    this.connection = undefined
-    clearTimeout(this.timer)
-    if (this.isClosed) return
-    this.events.lost()
-    this.retry(new RingspunError('tier-failed', 'the connection that receives invalidations was closed'))
-  }
-
-  private retry(error: unknown): void {
-    this.hasMissed = true
-    this.ready = Promise.reject(error)
-    this.ready.catch(() => {})
-    if (this.isClosed) return
-    this.timer = setTimeout(() => {
-      this.open().then(
-        () => {
-          this.ready = Promise.resolve()
-        },
-        () => {},
-      )
-    }, this.retryMs)
-    this.timer.unref()
-    this.retryMs = Math.min(2 * this.retryMs, retryMsMax)
-  }
-
-  /** Schedules a ping, because a connection can die silently. */
-  private pingLater(): void {
-    const { connection } = this
-    this.timer = setTimeout(() => {
-      withTimeout(this.timeout, () => connection?.ping()).then(
-        () => {
-          if (connection === this.connection && !this.isClosed) this.pingLater()
-        },
-        () => connection?.close(),
-      )
-    }, pingEveryMs)
-    this.timer.unref()
   }
 }
