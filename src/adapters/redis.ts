@@ -197,9 +197,10 @@ class RedisTier<T> implements Tier<T> {
     // A primary that has been replaced may still return values that were deleted on its successor.
     if (this.watcher?.isInDoubt)
       throw new RingspunError('tier-failed', 'the primaries of the Redis Cluster could not be confirmed')
-    return this.request(work, signal, () => {
+    const onLate = () => {
       this.pausedUntil = now() + pauseMs
-    })
+    }
+    return this.request(work, { signal, onLate })
   }
 
   /**
@@ -208,19 +209,18 @@ class RedisTier<T> implements Tier<T> {
    */
   private async request<R>(
     work: (deadline: Millis) => Promise<R>,
-    signal?: AbortSignal,
-    onLate?: () => void,
+    load?: { readonly signal: AbortSignal | undefined; readonly onLate: () => void },
   ): Promise<R> {
     const { watcher, timeout } = this
     const deadline = now() + timeout
     let hasFailed = false
     const whenReady = async () => {
-      await watcher?.ready()
+      await (load === undefined ? watcher?.readyForChange() : watcher?.ready())
       if (hasFailed) throw new RingspunError('tier-failed', 'the request has already failed')
       return work(deadline)
     }
     try {
-      return await withTimeout(timeout, whenReady, signal, onLate)
+      return await withTimeout(timeout, whenReady, load?.signal, load?.onLate)
     } catch (error) {
       hasFailed = true
       watcher?.requestFailed()

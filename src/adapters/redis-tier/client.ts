@@ -137,7 +137,12 @@ function ioredisClusterCommands(client: IoredisCluster): RedisCommands {
     ...ioredisCommands(client),
     servers() {
       const masters = new Set<string>()
-      if (client.status !== 'end') for (const slot of client.slots) if (slot?.[0]) masters.add(slot[0])
+      const slots = client.status === 'end' ? [] : client.slots
+      for (let slot = 0; slot < slots.length; slot++) {
+        // The slots of a range share one list.
+        const master = slot > 0 && slots[slot] === slots[slot - 1] ? undefined : slots[slot]?.[0]
+        if (master !== undefined) masters.add(master)
+      }
       return Array.from(masters, (address) => ioredisServer(address, () => nodeAt(address)))
     },
     cluster: {

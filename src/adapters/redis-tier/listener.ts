@@ -19,7 +19,7 @@ export interface ListenerEvents {
 /** The channel on which Redis publishes invalidated keys. */
 const channel = '__redis__:invalidate'
 const retryMsMin: Millis = 100
-const retryMsMax: Millis = 5_000
+const retryMsMax: Millis = 2_000
 
 export class Listener {
   private connection: RedisConnection | undefined
@@ -39,6 +39,10 @@ export class Listener {
   ) {
     this.ready = this.open()
     this.ready.catch(() => {})
+  }
+
+  get isConnected(): boolean {
+    return this.connection !== undefined
   }
 
   close(): void {

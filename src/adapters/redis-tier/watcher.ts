@@ -74,6 +74,15 @@ export class Watcher {
     for (const { ready } of this.listeners.values()) await ready
   }
 
+  /** Like `ready`, but one connected server is enough. A change needs only the primary of its own key. */
+  async readyForChange(): Promise<void> {
+    try {
+      await this.ready()
+    } catch (error) {
+      if (![...this.listeners.values()].some(({ isConnected }) => isConnected)) throw error
+    }
+  }
+
   /** Called when a request has failed, after which the cache loads and stores the value itself. */
   requestFailed(): void {
     this.hasMissedStart ||= !this.hasStarted
@@ -95,7 +104,9 @@ export class Watcher {
     if (this.watched.redis.isUnopened()) return
     // `verify` reports the failures that last.
     this.start().catch(() => {})
-    if (this.isInDoubt) this.confirmPrimaries().catch(() => {})
+    const isInterrupted =
+      this.hasStarted && [...this.listeners.values()].some(({ isConnected }) => !isConnected)
+    if (this.isInDoubt || isInterrupted) this.confirmPrimaries().catch(() => {})
   }
 
   private async verify(): Promise<void> {
