@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { openCluster, temporary } from '../runtime/threads/cluster-helpers.js'
+import { openCluster, quick, temporary } from '../runtime/threads/cluster-helpers.js'
 import { expectRefused, openShared } from './helpers.js'
 
 const cluster = await openShared()
@@ -86,4 +86,32 @@ test('the first CRDT operation marks the directory as needing data types, and it
   await cluster.close()
   const again = await openCluster({ dir })
   expect(await again.bucket('b').counter('k').add(3)).toBe(6)
+})
+
+test('a read of a counter, map or set is refused if fewer than pr primaries respond', async () => {
+  const own = await openCluster({ ...quick, nodes: 4, threads: 0, timeout: 20_000 })
+  const bucket = own.bucket('strict', { conflicts: 'last-write-wins' })
+  const keys = Array.from({ length: 12 }, (_, at) => `k${at}`)
+  const outcomes = (read: (key: string) => Promise<unknown>) =>
+    Promise.all(
+      keys.map((key) =>
+        read(key).then(
+          () => 'answered',
+          ({ code }) => code,
+        ),
+      ),
+    )
+  own.faults.isolate(1)
+  // A fallback's hint counts toward r, but not toward pr.
+  for (const key of keys) await bucket.counter(key).add(1, { w: 3 })
+  const strict = { r: 3, pr: 3 }
+  const expected = await outcomes((key) => bucket.get(key, strict))
+  expect(expected).toContain('unavailable')
+  expect(await outcomes((key) => bucket.counter(key).get({ r: 3 }))).not.toContain('unavailable')
+  expect(await outcomes((key) => bucket.counter(key).get(strict))).toEqual(expected)
+  // The key holds a counter, so a read that gets its quorum fails with another code.
+  const refused = (codes: string[]) => codes.map((code) => code === 'unavailable')
+  expect(refused(await outcomes((key) => bucket.map(key).all(strict)))).toEqual(refused(expected))
+  expect(refused(await outcomes((key) => bucket.set(key).has('a', strict)))).toEqual(refused(expected))
+  own.faults.heal()
 })

@@ -23,6 +23,12 @@ export interface DataReadOptions extends DataWaitOptions {
    * @defaultValue the bucket's `r`
    */
   readonly r?: number | undefined
+  /**
+   * How many of the `r` replicas must be primaries (the key's first n nodes), from 0 to r. If pr + pw > n, a
+   * read sees every acknowledged change even while nodes fail and recover.
+   * @defaultValue 0
+   */
+  readonly pr?: number | undefined
 }
 
 /**
