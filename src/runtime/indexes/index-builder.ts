@@ -25,8 +25,8 @@ const pageRowsMax = 1024
 /** The pause after an unreadable object. Meanwhile other nodes serve ranges, and repair the object. */
 const retryMs: Millis = 10_000
 /**
- * A build does not yield to requests for this long after a range or a listing has asked for its index. The
- * listings scan meanwhile, which would delay requests more than the build does.
+ * A build does not yield to requests for this long after a range has asked for its index. The build of an
+ * automatic list always yields, because listings scan instead of waiting for it.
  */
 const awaitedMs: Millis = 1_000
 
@@ -124,7 +124,8 @@ export class IndexBuilder implements JournalFollower {
 
   private isAwaited(): boolean {
     const since = this.ports.now() - awaitedMs
-    for (const { usedAt } of this.parts.indexes.building) if (usedAt > since) return true
+    for (const { usedAt, isAutomatic } of this.parts.indexes.building)
+      if (usedAt > since && !isAutomatic) return true
     return false
   }
 

@@ -9,6 +9,7 @@ import type { RangeResponse, TryRange } from '../../../dist/core/protocol/range.
 import { simBucket } from '../../../dist/lab/sim/client.js'
 import { placeField } from '../../../dist/lab/sim/oracle.js'
 import type { World } from '../../../dist/lab/sim/world.js'
+import { slicesMin } from '../../../dist/runtime/background/admission.js'
 import {
   keyLedBy,
   nodeOf,
@@ -73,6 +74,18 @@ describe('an automatic key list', () => {
     expect(automaticOf(world)).toEqual([0, 0, 0])
     // Only the owner row is left.
     expect(nodeOf(world, 1).disk.rowsWithin('x', 'y')).toHaveLength(1)
+  })
+
+  it('is built in slices while requests are late, although listings keep asking for it', () => {
+    const lateness = { lateUntil: Number.POSITIVE_INFINITY, declareLate: () => {} }
+    const world = startWorld({ seed: 9, nodes: 3, lateness })
+    for (let at = 0; at < 100; at++) place(world, `k${at}`, at, { w: 3 })
+    untilFlushed(world)
+    const start = world.now()
+    while (list(world, build) === 'declined' && world.now() - start < 30_000) world.pass(20)
+    // Each partition takes at least one slice, and a node grants `slicesMin` per second.
+    expect(world.now() - start).toBeGreaterThan((world.ring.partitions / 2 / slicesMin) * 1000)
+    expect(list(world)).toHaveLength(100)
   })
 
   it('becomes permanent once a range uses it, and still serves listings', () => {
