@@ -10,7 +10,8 @@
 //     alone/    socket and pid of an application that uses the directory exclusively, while it is open
 //     code-*    V8's code cache, so that the next holder starts faster (src/base/system/code-cache.ts)
 //
-// Invariant: only the user who owns the folder can access it.
+// Invariant: only processes of the user who owns the folder, and root, use it. Another user replaces it only
+// while holding the lock of the data directory.
 
 import { randomBytes } from 'node:crypto'
 import {
@@ -28,12 +29,16 @@ import { tmpdir } from 'node:os'
 import { basename, dirname, join, resolve } from 'node:path'
 import { RingspunError, withRemedy } from '../base/errors.js'
 import { attempt } from '../base/system/attempt.js'
+import { blockThread } from '../base/system/block-thread.js'
+import { fenceLastHolder } from '../base/system/fence-file.js'
 import { renameWithRetry } from '../base/system/rename.js'
+import type { Millis } from '../base/units.js'
 import { version } from '../base/version.js'
 import type { ClusterOptions } from '../client/api/api.js'
 import { type ClusterSettings, checkClusterOptions } from '../client/arguments/options.js'
-import { checkDataDirectory, processesDirectory } from '../storage/data-directory.js'
+import { checkDataDirectory, lockFileName, processesDirectory } from '../storage/data-directory.js'
 import { makeDirectory } from '../storage/directories.js'
+import { lockFile, unlockFile } from '../storage/file-lock.js'
 
 /** The longest path that fits in a socket address. */
 const socketPathBytesMax = 103
@@ -41,6 +46,7 @@ const socketPathBytesMax = 103
 /** Creates the folder if it is missing, and returns its path. */
 export function openHolderFolder(dir: string): string {
   const folder = processesDirectory(dir)
+  checkOwner(dir)
   try {
     makeDirectory(folder)
   } catch (error) {
@@ -66,8 +72,10 @@ export function aloneFolderOf(dir: string): string {
   return join(processesDirectory(dir), aloneFolder)
 }
 
+/** The caller has the directory open. */
 export function openAloneFolder(dir: string): string {
   const folder = aloneFolderOf(dir)
+  if (otherOwnerOf(dir) !== undefined) attempt(() => removeHolderFolder(dir))
   mkdirSync(folder, { recursive: true, mode: 0o700 })
   checkOwner(dir)
   return folder
@@ -89,14 +97,60 @@ export function directoryOf(folder: string): string {
   return dirname(basename(folder) === aloneFolder ? dirname(folder) : folder)
 }
 
-/** Refuses a process of another user, which could access neither the folder nor the holder's memory. */
+/** Another process of this user may hold the directory's lock for a moment, while it removes the folder. */
+const lockTriesMax = 25
+const lockPauseMs: Millis = 20
+
+/**
+ * Refuses a directory that another user has open, because this process could not access the holder's memory.
+ * If the directory is closed and writable, it removes the folder that the other user has left.
+ */
 export function checkOwner(dir: string): void {
+  for (let tries = 1; ; tries++) {
+    const owner = otherOwnerOf(dir)
+    if (owner === undefined) return
+    try {
+      if (removeUnusedFolder(dir)) return
+    } catch (error) {
+      throw wrongUser(dir, owner, error)
+    }
+    if (tries === lockTriesMax) throw wrongUser(dir, owner)
+    blockThread(lockPauseMs)
+  }
+}
+
+function otherOwnerOf(dir: string): number | undefined {
   // The path may not exist, or may lead through a file.
   const uid = attempt(() => lstatSync(processesDirectory(dir)).uid)
   const own = process.getuid?.()
-  if (uid === undefined || uid === own || own === undefined || own === 0) return
-  const reason = `the cluster in ${dir} belongs to user ${uid}, and this process is user ${own}: only processes of one user can share it`
-  throw new RingspunError('data-dir-invalid', reason, { dir, owner: uid })
+  return uid === own || own === undefined || own === 0 ? undefined : uid
+}
+
+/** Removes another user's folder. Returns false if the directory is locked. */
+function removeUnusedFolder(dir: string): boolean {
+  const lock = lockFile(join(dir, lockFileName))
+  if (lock === undefined) return false
+  try {
+    if (otherOwnerOf(dir) !== undefined) removeHolderFolder(dir)
+    return true
+  } finally {
+    unlockFile(lock)
+  }
+}
+
+/** The caller holds the directory's lock. Clients of a crashed holder may still be reading its memory. */
+function removeHolderFolder(dir: string): void {
+  const folder = processesDirectory(dir)
+  fenceLastHolder(folder)
+  rmSync(folder, { recursive: true, force: true })
+}
+
+function wrongUser(dir: string, owner: number, cause?: unknown): RingspunError {
+  const reason = `the cluster in ${dir} belongs to user ${owner}, and this process is user ${process.getuid?.()}: only processes of one user can share it`
+  return withRemedy(
+    new RingspunError('data-dir-invalid', reason, { dir, owner }, cause),
+    `run as user ${owner}, or stop that user's processes and make all files writable for this user, with chown -R or fsGroup`,
+  )
 }
 
 // Windows has named pipes instead of sockets, in one namespace for all users. Each listener takes a random

@@ -59,16 +59,22 @@ export function isLockable(path: string): boolean {
   }
 }
 
+/** The setgid bit and the group's permissions, which Kubernetes sets on a volume with `fsGroup`. */
+const groupVolumeMode = 0o2070
+
 /** These problems are only reported: container volumes are often world-writable or owned by another user. */
 export function concernsOf(dir: string): string[] {
-  if (process.getuid === undefined) return []
+  const own = process.getuid?.()
+  if (own === undefined) return []
+  const { mode, uid, gid } = statSync(dir)
+  const writable = (remedy: string) =>
+    `${dir} can be written by others (mode ${(mode & 0o777).toString(8)}): ${remedy}`
+  // The group's access is intended there, and may be the only access that this process has.
+  if ((mode & groupVolumeMode) === groupVolumeMode && process.getgroups?.().includes(gid))
+    return (mode & 0o002) === 0 ? [] : [writable('chmod o-rwx it')]
   const concerns: string[] = []
-  const { mode, uid } = statSync(dir)
-  if ((mode & 0o022) !== 0) {
-    concerns.push(`${dir} can be written by others (mode ${(mode & 0o777).toString(8)}): chmod 700 it`)
-  }
-  if (uid !== process.getuid()) {
-    concerns.push(`${dir} belongs to user ${uid}, this process is user ${process.getuid()}`)
-  }
+  if ((mode & 0o022) !== 0)
+    concerns.push(writable(uid === own ? 'chmod 700 it' : `chown it to user ${own}, and then chmod 700 it`))
+  if (uid !== own) concerns.push(`${dir} belongs to user ${uid}, this process is user ${own}`)
   return concerns
 }

@@ -20,6 +20,7 @@ export interface Said {
 
 interface MemberOptions {
   readonly uid?: number
+  readonly gid?: number
   /** The URL from which the process imports ringspun. */
   readonly entry?: string
 }
