@@ -16,6 +16,7 @@ import { type BucketRules, jsonTextOf, notUtf8 } from './entries.js'
 import { convert, IndexedStrings } from './field-types.js'
 import { type JsonRecord, JsonSplitter } from './json-records.js'
 import { parsePlainJson, refuse, toJson } from './json-values.js'
+import { mistakenFormatOf } from './mistaken-formats.js'
 import { EmptyKeyParts, findField, joinKey, keyPartsIn } from './record-keys.js'
 import type { ImportSource, SourceLine } from './source.js'
 
@@ -156,16 +157,9 @@ function formatOf(
   if (start === '') return 'lines'
   if ([columns, separator, header, quotes].some((option) => option !== undefined)) return 'csv'
   if (start.startsWith('{')) return 'lines'
-  if (isJsonBelowComments(start)) {
-    const reason = 'has a comment above its JSON: remove it, because JSON must start on the first line'
-    throw fault(undefined, `${reason}. If the file is CSV, pass --separator`)
-  }
+  const reason = mistakenFormatOf(start)
+  if (reason !== undefined) throw fault(undefined, `${reason}. If the file is CSV, pass --separator`)
   return /^\[\s*(?:[{[\]"]|-?\d[\d.]*\s*,|$)/.test(start) ? 'array' : 'csv'
-}
-
-function isJsonBelowComments(text: string): boolean {
-  const rest = text.replace(/(?:(?:\/\/|#|--).*|\/\*[\s\S]*?\*\/)\s*/gy, '')
-  return rest.length < text.length && /^(?:\[\s*)?\{\s*"/.test(rest)
 }
 
 async function* inSteps(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {

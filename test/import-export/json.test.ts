@@ -210,3 +210,23 @@ it('a comment above JSON is refused as such, but a comment above CSV is a title'
       await expect(read(`${comment}\n${json}`)).rejects.toThrow('has a comment above its JSON')
   expect(await read('# dump\nkey,value\na,1\nb,2\n')).toHaveLength(2)
 })
+
+it('JSON in a Markdown code fence is refused as such, but a fence in a CSV cell is data', async () => {
+  for (const opening of ['```', '```jsonl', '~~~json', 'Here is the data, as JSON:\r\n\r\n```json'])
+    for (const json of ['{"id":1,"a":2}\n{"id":2,"a":3}', '[\n{ "id": 1 }]'])
+      await expect(read(`${opening}\n${json}\n\`\`\`\n`)).rejects.toThrow('inside a Markdown code fence')
+  expect(await read('key,value\na,"see\n```json\n{""id"":1}\n```"\nb,2\n')).toHaveLength(2)
+})
+
+it('a file of Redis commands is refused as such, but CSV whose cells look like commands is read', async () => {
+  const files = [
+    'SET a 1\nSET b 2\n',
+    '# seed data\r\nselect 0\r\nHSET user:1 name "Ann, B." age 3\r\nEXPIRE user:1 60\r\n',
+    'SET a \'{"x":1,"y":2}\'',
+    '"SET" "a" "1"\n',
+    '*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n',
+  ]
+  for (const file of files) await expect(read(file)).rejects.toThrow('holds Redis commands')
+  expect(await read('key,value\nSET a 1,x\nSET b 2,y\n')).toHaveLength(2)
+  expect(await read('set of keys,key\nx,a\ny,b\n')).toHaveLength(2)
+})
