@@ -13,6 +13,7 @@ import { openDatabase, openNamed, readsOfDatabase, type WithDatabases } from '..
 import { ClientWarnings } from './client-warnings.js'
 import { cancelBackup } from './commands/admin.js'
 import type { ByteBucket, CommandTable, ServerState, Session, Statistics } from './commands/command.js'
+import { CommandStats } from './commands/command-stats.js'
 import { endSubscriptions } from './commands/pubsub.js'
 import { singleValue } from './commands/strings.js'
 import { commandTable } from './commands/table.js'
@@ -240,6 +241,7 @@ function makeState(
     // Start above all cursor numbers of earlier processes.
     cursors: new CursorTable(Math.floor(Date.now() / 1000) * 2 ** 20),
     statistics,
+    commandStats: new CommandStats(),
     settings: {
       ...bound,
       valueBytesMax: Math.max(cluster.options.valueBytesMax, limits.keyBytesMax),

@@ -63,6 +63,33 @@ test('a database is not created, and so can still become exact, until a data com
   expect(cluster.storedNames()).toEqual(['default', '@1'])
 })
 
+test('INFO commandstats counts the calls and errors of each command until CONFIG RESETSTAT', async () => {
+  const { server } = await startServer()
+  const client = await Client.open(server)
+  await client.command('SET', 'k', 'text')
+  for (let call = 0; call < 70; call++) await client.command('GET', 'k')
+  await client.command('GET')
+  await client.command('INCR', 'k')
+  await client.command('SELECT', '99')
+  await client.ask('MULTI\r\nSET k other\r\nINCR k\r\nEXEC\r\n')
+  const line = (name: string, calls: number, rejected: number, failed: number) =>
+    new RegExp(
+      `\r\ncmdstat_${name}:calls=${calls},usec=\\d+,usec_per_call=\\d+\\.\\d\\d,rejected_calls=${rejected},failed_calls=${failed}\r\n`,
+    )
+  const stats = await client.command('INFO', 'commandstats')
+  for (const expected of [
+    line('get', 70, 1, 0),
+    line('set', 2, 0, 0),
+    line('incr', 2, 0, 2),
+    line('select', 1, 0, 1),
+  ])
+    expect(stats).toMatch(expected)
+  expect(await client.command('INFO', 'ALL')).toContain('# Commandstats\r\n')
+  expect(await client.command('INFO')).not.toContain('cmdstat_')
+  await client.command('CONFIG', 'RESETSTAT')
+  expect(await client.command('INFO', 'commandstats')).not.toContain('cmdstat_get')
+})
+
 test('INFO keyspace reports the number of expiring keys and their mean TTL', async () => {
   const { server } = await startServer()
   const client = await Client.open(server)

@@ -9,7 +9,7 @@
 import { RingspunError } from '../../base/errors.js'
 import { CommandWindow, connectionLimits } from '../connection-limits.js'
 import { KeyOrder, laneOf, type Ticket } from '../key-order.js'
-import { error, type Reply, replyBytes } from '../resp/reply.js'
+import { error, isError, type Reply, replyBytes } from '../resp/reply.js'
 import type { QueuedCommand, ReplyDraft, Session } from './command.js'
 import { CommandError, failureReply, failureText } from './errors.js'
 
@@ -134,7 +134,7 @@ class Batch {
       }
       const { tracking, server } = this.session
       if (tracking !== undefined) server.tracking.noteRead(this.session, tracking, command, args)
-      result = command.run(this.session, args)
+      result = server.commandStats.run(command, this.session, args)
     } catch (failure) {
       this.fail(running, failure)
       return
@@ -166,6 +166,7 @@ class Batch {
   }
 
   private finish(running: Running, reply: Reply): void {
+    if (isError(reply)) this.session.server.commandStats.countError(running.queued.command, 'failed')
     const bytes = replyBytes(reply)
     // The transaction runs to its end even if the client has disconnected, but its replies are dropped.
     this.replies[running.at] = this.draft.isAbandoned() ? null : reply

@@ -14,6 +14,7 @@ import type { CursorTable } from '../cursors.js'
 import type { Passwords } from '../passwords.js'
 import type { Reply } from '../resp/reply.js'
 import type { ProtocolVersion } from '../resp/writer.js'
+import type { CommandStats } from './command-stats.js'
 
 /** The command's name, then its arguments. They are views of the received bytes, and must not be modified. */
 export type Arguments = readonly Buffer[]
@@ -56,6 +57,7 @@ export interface ServerState {
   readonly sessions: ReadonlyMap<number, Session>
   readonly cursors: CursorTable
   readonly statistics: Statistics
+  readonly commandStats: CommandStats
   readonly settings: ServerSettings
   /** Undefined if the server requires no authentication. */
   readonly passwords: Passwords | undefined

@@ -68,7 +68,8 @@ async function set(session: Session, args: Arguments): Promise<Reply> {
   return ok
 }
 
-function resetStatistics({ server: { statistics } }: Session): Reply {
+function resetStatistics({ server: { statistics, commandStats } }: Session): Reply {
+  commandStats.reset()
   for (const name of Object.keys(statistics) as (keyof typeof statistics)[]) statistics[name] = 0
   return ok
 }

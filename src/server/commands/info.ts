@@ -1,6 +1,6 @@
 // The INFO command reports the server's state in the standard Redis sections, plus one for ringspun. The
 // `keyspace` section may have to read the databases, and many clients send INFO when they connect, so it is
-// included only by name or with ALL.
+// included only by name or with ALL. So is `commandstats`, as in Redis.
 
 import type { ClusterStatus } from '../../client/api/reports.js'
 import { countDatabase, databasesInUse, propertiesOfDatabase } from '../../client/catalog/databases.js'
@@ -141,6 +141,10 @@ function homeLines({ home }: ClusterStatus): Lines {
   ]
 }
 
+function commandstats({ server }: Session): Lines {
+  return server.commandStats.lines()
+}
+
 async function keyspace({ server }: Session): Promise<Lines> {
   const lines: [string, string][] = []
   for (const index of [0, ...databasesInUse(server.cluster)]) {
@@ -158,8 +162,10 @@ const sections: readonly (readonly [title: string, section: Section])[] = [
   ['Stats', stats],
   ['Replication', replication],
   ['Ringspun', ringspun],
+  ['Commandstats', commandstats],
   ['Keyspace', keyspace],
 ]
+const onlyOnRequest: readonly Section[] = [commandstats, keyspace]
 
 async function info(session: Session, args: Arguments): Promise<Reply> {
   const wanted = args.slice(1).map(word)
@@ -167,7 +173,8 @@ async function info(session: Session, args: Arguments): Promise<Reply> {
   const all = wanted.includes('ALL') || wanted.includes('EVERYTHING')
   const parts: string[] = []
   for (const [title, section] of sections) {
-    if (!all && !(cheap && section !== keyspace) && !wanted.includes(title.toUpperCase())) continue
+    if (!all && !(cheap && !onlyOnRequest.includes(section)) && !wanted.includes(title.toUpperCase()))
+      continue
     const lines = await section(session)
     parts.push(`# ${title}\r\n${lines.map(([name, value]) => `${name}:${value}\r\n`).join('')}`)
   }

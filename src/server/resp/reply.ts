@@ -57,6 +57,10 @@ export function error(text: string): Reply {
   return { type: 'error', text }
 }
 
+export function isError(reply: Reply): boolean {
+  return typeof reply === 'object' && (reply as TextReply | null)?.type === 'error'
+}
+
 export function map(entries: readonly (readonly [Reply, Reply])[]): Reply {
   return { type: 'map', entries }
 }
