@@ -28,7 +28,7 @@ const get = (key: string) => ({
   r: 2,
   pr: 0,
 })
-const put = (key: string) => ({ ...get(key), type: 'put', change: 'value' })
+const put = (key: string) => ({ ...get(key), type: 'put', change: 'value', value: Buffer.alloc(1) })
 const send = ({ requests }: ReturnType<typeof open>, message: object, timeoutMs = 5_000) =>
   requests.send(message as never, timeoutMs, undefined).then(
     () => 'answered',
@@ -81,7 +81,9 @@ test('a request beyond the in-flight limit is refused, and the error suggests pu
     message: expect.stringContaining('or use putMany'),
   })
   last.requests.close()
-  expect(new Set(await Promise.all(waiting))).toEqual(new Set(['coordinator-lost']))
+  const codes = await Promise.all(waiting)
+  expect(new Set(codes.slice(0, last.sent.length))).toEqual(new Set(['coordinator-lost']))
+  expect(new Set(codes.slice(last.sent.length))).toEqual(new Set(['closed']))
 })
 
 test('only the late writes that block another write, or that a transaction can repeat, are hurried', async () => {
