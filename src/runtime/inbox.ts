@@ -17,6 +17,11 @@ export class Inbox {
     this.envelopes.push(envelope)
   }
 
+  /** Adds a message ahead of all others. */
+  pushFirst(envelope: Envelope): void {
+    this.envelopes.splice(this.taken, 0, envelope)
+  }
+
   /** Removes and returns the oldest messages, up to the given number. */
   take(most: number): readonly Envelope[] {
     const { envelopes, taken } = this

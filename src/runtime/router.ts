@@ -46,7 +46,9 @@ export class Router {
       this.suspicion.clear(node)
     )
       this.noteResponse(node)
-    this.inbox.push(envelope)
+    // A probe asks whether this thread is running, so a backlog must not delay it.
+    if (envelope.message.type === 'probe') this.inbox.pushFirst(envelope)
+    else this.inbox.push(envelope)
   }
 
   private noteResponse(node: NodeId): void {

@@ -10,7 +10,7 @@
 
 import type { Millis } from '../../base/units.js'
 import type { StatusTable } from '../shared/status-table.js'
-import { clearInterval, setInterval } from './clock.js'
+import { clearInterval, now, setInterval } from './clock.js'
 
 const heartbeatMs: Millis = 50
 const idleHeartbeatMs: Millis = 1_000
@@ -30,6 +30,7 @@ export class HeartbeatTimer {
   /** True if the cluster was idle at the last heartbeat. */
   private isSlow = false
   private isStopped = false
+  private tickedAt: Millis = now()
 
   constructor(
     private readonly status: StatusTable,
@@ -50,6 +51,11 @@ export class HeartbeatTimer {
     else this.setRate(heartbeatMs)
   }
 
+  /** Fires if a long series of turns has delayed the timer, because a busy node is not a hung one. */
+  betweenTurns(): void {
+    if (!this.isStopped && now() > this.tickedAt + this.everyMs + heartbeatMs) this.tick()
+  }
+
   /** Lets the process exit while the timer is running. */
   unref(): this {
     this.timer.unref()
@@ -68,6 +74,7 @@ export class HeartbeatTimer {
   }
 
   private readonly tick = (): void => {
+    this.tickedAt = now()
     this.isSlow = this.status.isIdle
     this.setRate(this.isSlow ? idleHeartbeatMs : heartbeatMs)
     this.onTick()
