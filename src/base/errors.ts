@@ -76,7 +76,9 @@ export const errorTable = {
   unavailable: refused(
     'wait until enough replicas are up, free space if a disk is full, or use a smaller quorum; if the home is unreachable, check its server',
   ),
-  overloaded: refused('reduce the number of concurrent requests, and retry'),
+  overloaded: refused(
+    'send fewer requests at a time, as putMany and getMany do, or raise the `timeout` so that they can wait longer; retry only after a pause',
+  ),
   'index-too-large': refused(
     "index fewer fields, shorter fields or fewer keys: each node's indexes have a memory limit, and the node retries after a minute",
   ),

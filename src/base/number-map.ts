@@ -89,6 +89,11 @@ export class NumberMap<V> implements Iterable<[number, V]> {
     return found
   }
 
+  /** Like `entries`, without the keys. */
+  all(): V[] {
+    return this.values.filter((value) => value !== undefined)
+  }
+
   [Symbol.iterator](): IterableIterator<[number, V]> {
     return this.entries().values()
   }

@@ -90,6 +90,16 @@ const requests: readonly Metric[] = [
       }),
   },
   single(
+    'ringspun_requests_waiting',
+    'Requests that wait in their thread, because the nodes are busy with earlier ones.',
+    ({ status }) => status.requestsWaiting,
+  ),
+  single(
+    'ringspun_requests_shed_total',
+    'Requests that were refused with overloaded instead of being sent, because they could not have finished in time.',
+    ({ status }) => status.requestsShed,
+  ),
+  single(
     'ringspun_gets_by_messages_total',
     'Gets that were served through messages to nodes. All other gets were read from shared memory.',
     ({ counters }) => counters.operations('get', 'ok'),

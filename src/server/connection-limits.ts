@@ -1,12 +1,19 @@
 // Resource limits for Redis protocol connections.
 
 import type { Millis } from '../base/units.js'
+import type { Cluster } from '../client/api/api.js'
+import type { WithDatabases } from '../client/catalog/databases.js'
 
 const MiB = 1024 * 1024
 
 export interface ConnectionLimits {
   /** The maximum number of requests in flight. */
   readonly inFlightMax: number
+  /**
+   * The same while the nodes are overloaded. The excess then waits in each client's own socket, instead of
+   * in the queue that all connections share.
+   */
+  readonly inFlightMaxCongested: number
   /** The maximum size of the requests in flight and, separately, the estimated size of their replies. */
   readonly inFlightBytesMax: number
   /** The connection stops reading once this many bytes of replies are waiting (backpressure). */
@@ -48,6 +55,7 @@ export interface ConnectionLimits {
 
 export const connectionLimits: ConnectionLimits = {
   inFlightMax: 1024,
+  inFlightMaxCongested: 8,
   inFlightBytesMax: 8 * MiB,
   outputPauseBytes: MiB,
   outputBytesMax: 8 * MiB,
@@ -82,11 +90,16 @@ export class CommandWindow {
   requestBytes = 0
   private readonly replySize = new SizeEstimate(replyBytesGuess)
 
-  constructor(private readonly limits: ConnectionLimits) {}
+  constructor(
+    private readonly limits: ConnectionLimits,
+    private readonly cluster: Cluster,
+  ) {}
 
   /** Whether another command may start with `open` commands in flight, within this share of each limit. */
   hasRoom(open: number, share: number): boolean {
-    const { inFlightMax, inFlightBytesMax } = this.limits
+    const { inFlightMax, inFlightMaxCongested, inFlightBytesMax } = this.limits
+    if (open >= inFlightMaxCongested && (this.cluster as Cluster & WithDatabases).isCongested?.())
+      return false
     const bytes = Math.max(open * this.replySize.bytes, this.requestBytes)
     return open < inFlightMax * share && bytes < inFlightBytesMax * share
   }

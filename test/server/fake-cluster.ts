@@ -502,6 +502,8 @@ function fakeStatus(): ClusterStatus {
     ...defaults,
     uptimeMs: 1,
     requestsInFlight: 0,
+    requestsWaiting: 0,
+    requestsShed: 0,
     readRepairs: 0,
     nodes: [],
   }

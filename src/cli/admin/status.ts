@@ -128,6 +128,7 @@ function render(first: ClusterStatus, second: ClusterStatus): string[] {
     `cluster ${id}  ringspun ${second.version}  up ${duration(second.uptimeMs)}`,
     `bucket defaults n=${n} r=${r} w=${w} dw=${dw} durability=${durability}  ${partitions} partitions, ring epoch ${epoch}`,
     ...(home === undefined ? [] : homeLines(home)),
+    ...overloadLines(first, second),
     ...(lost > 0 ? [`keys may be lost in ${lost} of the partitions: see ringspun accept-loss --help`] : []),
     ...(second.partitionsToCopy > 0
       ? [`n or r is changing: ${second.partitionsToCopy} partitions to copy`]
@@ -163,6 +164,14 @@ function render(first: ClusterStatus, second: ClusterStatus): string[] {
     '',
     note,
   ]
+}
+
+/** A server of an earlier release reports neither number. */
+function overloadLines(first: ClusterStatus, second: ClusterStatus): string[] {
+  const { requestsWaiting: waiting = 0, requestsShed: shed = 0 } = second
+  if (waiting === 0 && shed === 0) return []
+  const recent = shed - first.requestsShed
+  return [`overload: ${waiting} requests are waiting, and ${shed} were shed (${recent} in the last second)`]
 }
 
 function keyListLines({ node, listsAutomatic = 0 }: ClusterStatus['nodes'][number]): string[] {

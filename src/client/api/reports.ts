@@ -141,6 +141,10 @@ export interface ClusterStatus {
   readonly uptimeMs: Millis
   /** In-flight requests of this thread. */
   readonly requestsInFlight: number
+  /** Requests of all threads that wait to be sent, because the nodes are busy with earlier ones. */
+  readonly requestsWaiting: number
+  /** Requests that were refused with `overloaded` instead of being sent, since the cluster was opened. */
+  readonly requestsShed: number
   /** Stale or corrupt replicas that reads have repaired since the cluster was opened. */
   readonly readRepairs: number
   /** Partitions in which keys may be lost, because all replicas were corrupt. See the error `data-lost`. */

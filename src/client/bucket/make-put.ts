@@ -2,7 +2,7 @@
 
 import { crc32 } from '../../base/crc.js'
 import { RingspunError } from '../../base/errors.js'
-import type { Key, Millis } from '../../base/units.js'
+import type { Key } from '../../base/units.js'
 import { ClientPut, type Put } from '../../core/protocol/write.js'
 import type { BucketProperties, KeyInput, WriteOptions } from '../api/api.js'
 import { splitKey } from '../arguments/keys.js'
@@ -10,7 +10,6 @@ import { timeoutMsDefault } from '../arguments/option-checks.js'
 import { checkExactWrite, checkQuorum } from '../arguments/options.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { readContext } from '../home/homed-contexts.js'
-import { countedBytes } from '../requests/flow.js'
 import type { EncodedValue } from '../values/codec.js'
 import type { BucketKeys } from './bucket-keys.js'
 import { type PutIntent, plainChange } from './change.js'
@@ -75,6 +74,5 @@ export function mergeObject(
   const put = mergingPut(key, value, { ...needs, pw: 0 })
   // Merges commute, so they bypass the key's write queue.
   const timeoutMs = Math.max(timeoutMsDefault, core.current.timeoutMs)
-  const send = (leftMs: Millis) => core.current.requests.sendFor(put, leftMs, undefined, () => undefined)
-  return value.length < countedBytes ? send(timeoutMs) : core.current.flow.pass(value.length, timeoutMs, send)
+  return core.current.requests.sendFor(put, timeoutMs, undefined, () => undefined)
 }

@@ -8,8 +8,7 @@ import type { RequestOptions } from '../api/api.js'
 import { timeoutOf } from '../arguments/option-checks.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { verbOf } from '../requests/failure.js'
-import { countedBytes } from '../requests/flow.js'
-import { markUnsent, QueuedWrite, sendForAll, timeLeftOf, withRoom } from '../requests/queued-write.js'
+import { markUnsent, QueuedWrite, sendForAll, timeLeftOf } from '../requests/queued-write.js'
 import type { WriteReader } from '../requests/requests.js'
 import type { KeyQueue } from '../requests/write-queue.js'
 import { type Merger, mergerFor } from './merge-puts.js'
@@ -22,25 +21,20 @@ export function sendPut<R>(
   reader: WriteReader<R>,
   isOrdered: boolean,
 ): Promise<R> {
-  const { requests, flow } = core.current
+  const { requests } = core.current
   const { writes } = requests
   const { key, hash } = put
   // Gets that were called before this write must not see it.
   core.current.pausedReads.finish()
-  const { length } = put.value
-  const isLarge = length >= countedBytes
-  if ((isLarge && flow.wouldDelay(length)) || (isOrdered && writes.find(key, hash) !== undefined))
+  if (isOrdered && writes.find(key, hash) !== undefined)
     return new QueuedPut(core, put, waits, reader).reserve(isOrdered).begin()
   const timeoutMs = timeoutOf(waits, core.current)
   const { signal } = waits
   const refusal = requests.admit(put, signal)
   if (refusal !== undefined) return refusal
   const queue = isOrdered ? writes.create(key, hash).occupy() : undefined
-  const sent = requests.sendWrite(put, timeoutMs, signal, reader, queue)
-  return isLarge ? flow.track(length, sent) : sent
+  return requests.sendWrite(put, timeoutMs, signal, reader, queue)
 }
-
-const ignore = () => {}
 
 export class QueuedPut<R> extends QueuedWrite<R> {
   /** False after a merged request with this put was refused for a reason that may not apply to it. */
@@ -74,21 +68,8 @@ export class QueuedPut<R> extends QueuedWrite<R> {
 
   /** Sends the put unmerged. The request takes over the timeout, the signal and the queue. */
   private sendAlone(queue: KeyQueue): void {
-    let isHandedOver = false
-    const done = withRoom([this], this.put, () => {
-      if (!this.isLiveAt(now())) return Promise.resolve()
-      isHandedOver = true
-      const sent = this.requests.sendWrite(this.put, timeLeftOf([this]), this.signal, this.reader, queue)
-      this.resolve(sent)
-      // Only flow control needs to wait for the request to finish.
-      return this.put.value.length < countedBytes ? Promise.resolve() : sent.then(ignore, ignore)
-    })
-    if (isHandedOver) return
-    void done
-      .catch((error: unknown) => this.reject(error))
-      .then(() => {
-        if (!isHandedOver) queue.release()
-      })
+    if (!this.isLiveAt(now())) return queue.release()
+    this.resolve(this.requests.sendWrite(this.put, timeLeftOf([this]), this.signal, this.reader, queue))
   }
 
   private static async sendMerged(

@@ -20,6 +20,8 @@ export interface WithDatabases {
   countStored(name: string): Promise<KeyCount>
   /** Returns the fast read path for a bucket, by its stored name. */
   valueReads?(name: string): ValueReads
+  /** Whether requests of this thread are waiting for room in the send window. */
+  isCongested?(): boolean
 }
 
 /** Returns the bucket name of a database from 0 to 15. */

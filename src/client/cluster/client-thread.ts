@@ -50,7 +50,6 @@ import { routeToHome } from '../home/exact/route.js'
 import type { HomeLink } from '../home/home-link.js'
 import { logDecisions } from '../operator/logged-events.js'
 import type { UnstoredProperties } from '../requests/deferred-requests.js'
-import { Flow } from '../requests/flow.js'
 import { Meter } from '../requests/meter.js'
 import type { RequestObserver } from '../requests/open-requests.js'
 import { pace } from '../requests/pace.js'
@@ -160,6 +159,7 @@ export class ClientThread {
       gateway: (message) => this.gateway(message),
       ended: (gateway, isInTime) => this.gateways.ended(this.dispatcher.gateway, gateway, isInTime, now()),
       passLock: (message, deadline) => passLock(this.core, message, deadline),
+      ring: () => this.dispatcher.gateway.ring ?? this.options.ring,
       gate: home && {
         unstored,
         bucketOf: bucketOfRequest,
@@ -314,7 +314,6 @@ function createParts(
     meter: requests.meter,
     caches,
     events,
-    flow: new Flow(),
     secret: ring.seed,
     valueBytesMax: settings.valueBytesMax,
     timeoutMs: settings.timeout,

@@ -328,6 +328,10 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     return new ValueReads(this.core, name)
   }
 
+  isCongested(): boolean {
+    return this.core.current.requests.waiting > 0
+  }
+
   countStored(name: string): Promise<KeyCount> {
     return countExpiring(new ClusterBucket(this.core, name, {}), this.core, {})
   }

@@ -18,7 +18,6 @@ import type { Secret } from '../bucket/context-token.js'
 import type { DecodedMemory } from '../cache/decoded-values.js'
 import type { CacheTables } from '../cache/tables.js'
 import type { HomeLink } from '../home/home-link.js'
-import type { Flow } from '../requests/flow.js'
 import type { Meter } from '../requests/meter.js'
 import type { PausedReads } from '../requests/paused-reads.js'
 import type { Requests } from '../requests/requests.js'
@@ -72,7 +71,6 @@ export interface CoreParts extends CatalogAccess {
   readonly meter: Meter
   readonly caches: CacheTables
   readonly events: ClientEvents
-  readonly flow: Flow
   readonly secret: Secret
   readonly valueBytesMax: number
   /** The timeout of a call that specifies none. */

@@ -49,6 +49,8 @@ export function statusOf(
     durability,
     uptimeMs: Math.round(now() - openedAt),
     requestsInFlight: client.core.current.requests.inFlight,
+    requestsWaiting: client.status.counters.total('requestsWaiting'),
+    requestsShed: client.status.counters.total('requestsShed'),
     readRepairs: client.status.counters.total('readRepairs'),
     lostPartitions: client.core.current.lostPartitions(),
     partitionsToCopy: client.status.counter(supervisorThread, 'partitionsToCopy'),

@@ -88,7 +88,7 @@ export function rejectedWithStack(createError: () => unknown): Promise<never> {
 }
 
 /** The details that the reason already describes, and that are not listed again. */
-const wordedDetails: readonly string[] = ['exists', 'changed', 'cleared', 'refused', 'number']
+const wordedDetails: readonly string[] = ['exists', 'changed', 'cleared', 'refused', 'number', 'shed']
 
 /** Why an operation on a counter, map or set was refused. `number` is the value of the key or field. */
 const refusals: Readonly<Record<string, (number: unknown) => string>> = {

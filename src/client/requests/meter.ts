@@ -99,6 +99,15 @@ export class Meter {
   refused(message: Message): void {
     this.counters.countOperation(this.thread, kindOf(message), 'refused')
   }
+
+  /** Counts a request that was refused because this thread has too many. */
+  countShed(): void {
+    this.counters.add(this.thread, 'requestsShed', 1)
+  }
+
+  setWaiting(requests: number): void {
+    this.counters.set(this.thread, 'requestsWaiting', requests)
+  }
 }
 
 const latencyKindOf: Readonly<Record<OperationKind, LatencyKind>> = {

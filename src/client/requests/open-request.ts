@@ -7,6 +7,8 @@ import type { ClientMessage, Envelope } from '../../core/protocol/envelope.js'
 import type { Put, PutFailed } from '../../core/protocol/write.js'
 import { failureOf, rejectedWithStack } from './failure.js'
 import type { Meter } from './meter.js'
+import type { Place } from './window/lane.js'
+import { countedBytes, isDataRequest } from './window/lanes.js'
 import type { KeyQueue } from './write-queue.js'
 
 /**
@@ -18,10 +20,15 @@ export type SuccessResponse = Exclude<ClientMessage, { readonly code: ErrorCode 
 /** Converts a response to the call's result. If it throws, the request is rejected. */
 export type ResponseReader<M, R> = (response: SuccessResponse, message: M) => R
 
+/** Marks the requests of the transaction protocol, which handles locked keys itself. */
+export const raw: ResponseReader<unknown, SuccessResponse> = (response) => response
+
 export interface WriteReader<R> {
   readonly onResponse: ResponseReader<Put, R>
   /** Turns a refusal that the caller expects into a result. If it returns undefined, the write fails. */
   readonly onRefusal?: ((failure: PutFailed) => R | undefined) | undefined
+  /** Called just before the write is sent. If it returns false, the write resolves to undefined unsent. */
+  readonly isWanted?: (() => boolean) | undefined
 }
 
 /** The requests that change nothing, and are therefore safe to resend. */
@@ -38,6 +45,7 @@ const repeatable: ReadonlySet<string> = new Set([
 /** A class, like `PlainEnvelope`, because constructed objects are cheaper than literals here. */
 export class OpenRequest {
   onRefusal: WriteReader<unknown>['onRefusal']
+  isWanted: WriteReader<unknown>['isWanted']
   /** The queue that this write occupies until it ends. */
   queue: KeyQueue | undefined
   unsubscribe: (() => void) | undefined
@@ -47,6 +55,10 @@ export class OpenRequest {
   isBlocked = false
   /** True while the request waits for its bucket to catch up with the home. It has not been sent. */
   isDeferred = false
+  /** True for the replicator's requests, which pass the readiness gate. */
+  isBackground = false
+  /** The request's place in the send window, if it is subject to flow control. */
+  place: Place<OpenRequest> | undefined
   /** The result of `RequestObserver.started`. */
   slot = 0
 
@@ -65,6 +77,20 @@ export class OpenRequest {
 
   get gateway(): NodeId {
     return this.envelope.to.node
+  }
+
+  /** True while the request waits in this thread, for the home or for room in the send window. */
+  get isUnsent(): boolean {
+    return this.isDeferred || this.place?.state === 'waiting'
+  }
+
+  /**
+   * Locks, transactions and the replicator bypass the window, because other requests may be waiting for them.
+   * The replicator limits its own requests, but not their bytes.
+   */
+  get needsWindow(): boolean {
+    const { message } = this.envelope
+    return this.read !== raw && isDataRequest(message) && (!this.isBackground || countedBytes(message) > 0)
   }
 
   writesTo(bucket: string): boolean {

@@ -1,4 +1,5 @@
-// The table of one thread's requests in flight, by ID. It removes those whose response is overdue.
+// The table of one thread's requests in flight, by ID. It removes those whose response is overdue, and
+// those that have waited for too long in the send window.
 
 import { randomBytes } from 'node:crypto'
 import { NumberMap } from '../../base/number-map.js'
@@ -7,10 +8,12 @@ import type { Envelope } from '../../core/protocol/envelope.js'
 import { outcomeWaitMs } from '../../core/protocol/write.js'
 import { clearInterval, now, setInterval } from '../../runtime/threads/clock.js'
 import type { OpenRequest } from './open-request.js'
+import type { SendWindow } from './window/send-window.js'
+import { tickMs } from './window/window-limit.js'
 
 /** The gateway responds by the deadline. If there is no response this long afterwards, the request fails. */
 export const graceMs = 200
-const sweepMs = 100
+const sweepMs = tickMs
 
 export interface RequestObserver {
   /** Called before a request is sent. The result is passed to `ended`. */
@@ -29,6 +32,7 @@ export class OpenRequests {
 
   constructor(
     private readonly observer: RequestObserver | undefined,
+    private readonly window: SendWindow<OpenRequest>,
     private readonly onOverdue: (open: OpenRequest) => void,
     /** Called on each sweep with the requests that have taken longer than `outcomeWaitMs`, if any. */
     private readonly onLate: (late: readonly OpenRequest[]) => void,
@@ -55,7 +59,7 @@ export class OpenRequests {
   }
 
   all(): OpenRequest[] {
-    return this.byId.entries().map(([, open]) => open)
+    return this.byId.all()
   }
 
   add(open: OpenRequest): void {
@@ -87,7 +91,13 @@ export class OpenRequests {
     this.observer?.ended(open.slot)
     open.unsubscribe?.()
     if (open.isAbandoned) this.abandoned--
+    this.leaveWindow(open)
     return open
+  }
+
+  leaveWindow(open: OpenRequest): void {
+    if (open.place !== undefined) this.window.leave(open.place)
+    open.place = undefined
   }
 
   stopSweeping(): void {
@@ -96,6 +106,7 @@ export class OpenRequests {
   }
 
   private sweep(): void {
+    this.window.tick()
     // An idle process must not be woken.
     if (this.size === 0) return this.stopSweeping()
     const at = now()
@@ -106,9 +117,10 @@ export class OpenRequests {
     // request.
     if (this.mayReceiveFirst) return
     const late: OpenRequest[] = []
-    for (const [id, open] of this.byId) {
-      if (at >= open.envelope.deadline + graceMs) {
-        this.remove(id)
+    for (const open of this.all()) {
+      if (open.place?.state === 'waiting') this.window.shedIfLate(open.place, at)
+      else if (at >= open.envelope.deadline + graceMs) {
+        this.remove(open.id)
         this.onOverdue(open)
       } else if (at >= open.begunAt + outcomeWaitMs) late.push(open)
     }

@@ -13,7 +13,6 @@ import type { RequestOptions } from '../api/api.js'
 import { timeoutOf } from '../arguments/option-checks.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { keyFailure, rejectedWithStack } from './failure.js'
-import { countedBytes, type Flow } from './flow.js'
 import { graceMs } from './open-requests.js'
 import type { Requests, WriteReader } from './requests.js'
 import { KeyQueue, type Waiter } from './write-queue.js'
@@ -23,7 +22,6 @@ const ignore = () => {}
 export abstract class QueuedWrite<R> implements Waiter {
   /** The request table that admitted the call, and forwards it if another process takes over the nodes. */
   readonly requests: Requests
-  readonly flow: Flow
   readonly key: Key
   readonly hash: number
   readonly signal: AbortSignal | undefined
@@ -42,7 +40,6 @@ export abstract class QueuedWrite<R> implements Waiter {
 
   constructor({ current }: ClusterCore, { key, hash }: Pick<Put, 'key' | 'hash'>, waits: RequestOptions) {
     this.requests = current.requests
-    this.flow = current.flow
     this.key = key
     this.hash = hash
     this.timeoutMs = timeoutOf(waits, current)
@@ -199,13 +196,7 @@ export function timeLeftOf(calls: readonly { readonly deadline: Millis }[]): Mil
   return timeLeft(threadClock, latest)
 }
 
-type Caller = Pick<QueuedWrite<unknown>, 'requests' | 'flow' | 'deadline' | 'sentUntil' | 'isLiveAt'>
-
-/** Calls `send` when flow control has room for the put. */
-export function withRoom<R>(calls: readonly Caller[], put: Put, send: () => Promise<R>): Promise<R> {
-  const { length } = put.value
-  return length < countedBytes ? send() : (calls[0] as Caller).flow.pass(length, timeLeftOf(calls), send)
-}
+type Caller = Pick<QueuedWrite<unknown>, 'requests' | 'deadline' | 'sentUntil' | 'isLiveAt'>
 
 export type PutOutcome = PutResponse | PutFailed
 
@@ -220,13 +211,16 @@ const outcomeReader: WriteReader<PutOutcome> = {
  * effect.
  */
 export function sendForAll(calls: readonly Caller[], put: Put): Promise<PutOutcome | undefined> {
-  return withRoom<PutOutcome | undefined>(calls, put, () => {
-    const at = now()
-    if (!calls.every((call) => call.isLiveAt(at))) return Promise.resolve(undefined)
-    const timeoutMs = timeLeftOf(calls)
-    for (const call of calls) call.sentUntil = at + timeoutMs
-    return (calls[0] as Caller).requests.sendWrite(put, timeoutMs, undefined, outcomeReader)
-  })
+  const areLive = (at: Millis) => calls.every((call) => call.isLiveAt(at))
+  const begunAt = now()
+  if (!areLive(begunAt)) return Promise.resolve(undefined)
+  const timeoutMs = timeLeftOf(calls)
+  const isWanted = () => {
+    if (!areLive(now())) return false
+    for (const call of calls) call.sentUntil = begunAt + timeoutMs
+    return true
+  }
+  return (calls[0] as Caller).requests.sendWrite(put, timeoutMs, undefined, { ...outcomeReader, isWanted })
 }
 
 /** Marks calls as unsent after their request was refused, so that they can be retried. */

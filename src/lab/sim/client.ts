@@ -16,6 +16,7 @@ import { isDecided, outcomeWaitMs, type Put } from '../../core/protocol/write.js
 import { hashOf, type Ring } from '../../core/ring/ring.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import type { ClientDispatcher } from '../../runtime/client-dispatcher.js'
+import { ClientWindow } from './client-window.js'
 
 export interface SimRequest {
   readonly id: RequestId
@@ -60,6 +61,7 @@ export class SimClient {
   private dispatcher: ClientDispatcher | undefined
   private wake: () => void = () => {}
   private readonly gateways = new GatewayRotation()
+  private window: ClientWindow | undefined
   /** Called with messages from nodes that are not responses to a request. */
   onNotice: ((envelope: Envelope) => void) | undefined
 
@@ -73,6 +75,17 @@ export class SimClient {
   join(dispatcher: ClientDispatcher, wake: () => void): void {
     this.dispatcher = dispatcher
     this.wake = wake
+  }
+
+  /** From now on, requests wait for room in a send window. By default, they are all sent at once. */
+  useWindow(): void {
+    this.window = new ClientWindow({
+      now: this.now,
+      ring: () => this.dispatcher?.gateway.ring,
+      schedule: this.schedule,
+      send: (request) => this.sendToGateway(request),
+      respond: (response) => this.respond(response),
+    })
   }
 
   /** Sends an envelope to an actor on a node. */
@@ -179,7 +192,8 @@ export class SimClient {
       deadline,
       message,
     }
-    this.sendToGateway(envelope)
+    if (this.window === undefined) this.sendToGateway(envelope)
+    else this.window.send(envelope)
     if (message.type === 'put' && isDecided(message)) this.schedule(outcomeWaitMs, () => this.hurry(envelope))
     return request
   }
@@ -204,6 +218,7 @@ export class SimClient {
 
   /** Stops waiting for a request. */
   giveUp(request: SimRequest): void {
+    this.window?.ended(request.id, false)
     if (this.open.delete(request.id)) this.ended(request, false)
   }
 
@@ -216,6 +231,7 @@ export class SimClient {
     const request = this.open.get(envelope.request)
     if (request === undefined) return
     this.open.delete(envelope.request)
+    this.window?.ended(envelope.request, true)
     const message = envelope.message as ClientMessage
     this.ended(request, !('code' in message && message.code === 'deadline'))
     request.response = message
@@ -225,7 +241,10 @@ export class SimClient {
 
   /** Abandons all pending requests. None of them will get a response. */
   forget(): void {
-    for (const request of this.open.values()) request.forgotten = true
+    for (const request of this.open.values()) {
+      request.forgotten = true
+      this.window?.ended(request.id, false)
+    }
     this.open.clear()
   }
 }

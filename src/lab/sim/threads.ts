@@ -1,8 +1,9 @@
 // Schedules the turns of simulated threads. A dispatcher that has work gets a turn soon. A paused thread gets
-// none, and its messages wait.
+// none, and its messages wait. So do those of a node that is still busy with its last turn.
 
 import type { Millis, NodeId } from '../../base/units.js'
 import type { Dispatcher } from '../../runtime/dispatcher.js'
+import { NodeDispatcher } from '../../runtime/node-dispatcher.js'
 import type { Timeline } from './timeline.js'
 
 /** Thrown inside a turn whose thread has died. */
@@ -12,6 +13,12 @@ export class ThreadEnded extends Error {}
 const wakeMs: Millis = 0.002
 /** The supervisor is notified when a pause has lasted this long. */
 export const noticeMs: Millis = 300
+
+function operationsOf(dispatcher: Dispatcher): number {
+  if (!(dispatcher instanceof NodeDispatcher)) return 0
+  const { puts, gets, replications } = dispatcher.counters
+  return puts + gets + replications
+}
 
 export class Threads {
   /** The threads with a turn scheduled. A test can stop a thread permanently by adding it to this set. */
@@ -24,15 +31,21 @@ export class Threads {
   /** The paused threads of which the supervisor has been notified. */
   private readonly noticed = new Set<NodeId>()
 
+  /** When each node finishes its last turn, if turns take time. */
+  private readonly busyUntil = new Map<NodeId, Millis>()
+
   constructor(
     private readonly timeline: Timeline,
     private readonly dispatcherOf: (thread: NodeId) => Dispatcher | undefined,
+    /** The time that a node spends on each put, get or copy. */
+    private readonly operationMs: Millis = 0,
   ) {}
 
   wake(thread: NodeId): void {
     if (this.awake.has(thread)) return
     this.awake.add(thread)
-    this.timeline.schedule(wakeMs, () => this.step(thread))
+    const busyMs = (this.busyUntil.get(thread) ?? 0) - this.timeline.now
+    this.timeline.schedule(Math.max(wakeMs, busyMs), () => this.step(thread))
   }
 
   private step(thread: NodeId): void {
@@ -42,12 +55,15 @@ export class Threads {
     if (waiting !== undefined) return void waiting.push(() => this.wake(thread))
     const dispatcher = this.dispatcherOf(thread)
     if (dispatcher === undefined) return
+    const before = operationsOf(dispatcher)
     try {
       dispatcher.step()
     } catch (error) {
       if (error instanceof ThreadEnded) return
       throw error
     }
+    const spentMs = (operationsOf(dispatcher) - before) * this.operationMs
+    if (spentMs > 0) this.busyUntil.set(thread, this.timeline.now + spentMs)
     if (dispatcher.hasWork()) return this.wake(thread)
     const due = dispatcher.nextDue()
     if (due === undefined || (this.timerAt.get(thread) ?? Number.POSITIVE_INFINITY) <= due) return

@@ -16,6 +16,8 @@ export interface WorldOptions {
   readonly partitions?: number
   readonly memoryBytes?: number
   readonly network?: Partial<NetworkOptions>
+  /** The time that a node spends on each put, get or copy. By default, nodes are infinitely fast. */
+  readonly operationMs?: Millis
   /** The pause between two comparisons of replicas. By default, they are never compared. */
   readonly antiEntropyEveryMs?: Millis
   /** Whether the nodes consider the cluster idle. By default, they never do. */

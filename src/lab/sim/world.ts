@@ -122,7 +122,7 @@ export class World implements SimNodeWorld {
     this.gossipEveryMs = options.gossipEveryMs ?? 0
     this.rarely = options.rarely
     this.transcript = new Transcript(options.transcript ?? 'lines')
-    this.threads = new Threads(this.timeline, (thread) => this.dispatcherOf(thread))
+    this.threads = new Threads(this.timeline, (thread) => this.dispatcherOf(thread), options.operationMs)
     this.warms = options.warms ?? true
     this.cores = options.cores ?? 1
     this.wrapStore = options.wrapStore ?? ((_node, store) => store)

@@ -113,6 +113,8 @@ const counterNames = [
   'partitionsToCopy',
   'recovering',
   'partitionsToDelete',
+  'requestsWaiting',
+  'requestsShed',
 ] as const
 
 export type CounterName = (typeof counterNames)[number]

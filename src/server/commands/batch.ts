@@ -40,7 +40,7 @@ class Batch {
   /** The index of the next command to admit. */
   private next = 0
   private open = 0
-  private readonly window = new CommandWindow(connectionLimits)
+  private readonly window: CommandWindow
   private replyBytes = 0
   private readonly draft: ReplyDraft
   private isWaitingForMemory = false
@@ -59,6 +59,7 @@ class Batch {
     private readonly respond: (reply: Reply) => void,
   ) {
     this.database = session.database
+    this.window = new CommandWindow(connectionLimits, session.server.cluster)
     this.draft = session.draftReply([])
   }
 

@@ -117,6 +117,8 @@ function ringspun({ server: { cluster } }: Session): Lines {
     ['dw', status.dw],
     ['durability', status.durability],
     ['requests_in_flight', status.requestsInFlight],
+    ['requests_waiting', status.requestsWaiting],
+    ['requests_shed', status.requestsShed],
     ['read_repairs', status.readRepairs],
     ['queued', sum((node) => node.queued)],
     ['dirty_bytes', sum((node) => node.dirtyBytes)],

@@ -261,7 +261,6 @@ function clusterOf(world: World, incarnation: SimIncarnation, timing: Timing): H
   const current: Partial<CoreParts> = {
     ...{ generations, homes, events, propertiesOf, partitions: ring.partitions, shared: world.shared },
     requests: new SimRequests(world, incarnation) as unknown as CoreParts['requests'],
-    flow: { pass: passAtOnce } as unknown as CoreParts['flow'],
     creationOf: () => 0,
     hashKey: (words, key) => packAndHash(ring, words, key),
     areRequestsLate: () => timing.now() % lateEveryMs < lateMs,
@@ -273,12 +272,6 @@ function clusterOf(world: World, incarnation: SimIncarnation, timing: Timing): H
     storedNames: () => [simBucket],
   }
 }
-
-const passAtOnce = <R>(
-  _bytes: number,
-  timeoutMs: Millis,
-  send: (timeoutMs: Millis) => Promise<R>,
-): Promise<R> => send(timeoutMs)
 
 /** Sends the requests of one incarnation through the gateway of the client's thread. */
 class SimRequests {

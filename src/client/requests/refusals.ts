@@ -1,0 +1,48 @@
+// The errors with which a thread refuses a request that it has not sent.
+//
+// Invariant: shedding a request costs less than sending it would, or an overload would feed on itself.
+
+import { RingspunError } from '../../base/errors.js'
+import { limits } from '../../base/limits.js'
+import type { Message } from '../../core/protocol/envelope.js'
+import { failureOf } from './failure.js'
+import { pace } from './pace.js'
+
+export function abortOf(signal: AbortSignal | undefined): RingspunError | undefined {
+  if (!signal?.aborted) return undefined
+  return new RingspunError('aborted', 'the signal was aborted before the request was sent')
+}
+
+/** The error for a request that could not be sent in time (window/send-window.ts). */
+export function shedError(message: Message): RingspunError {
+  const reason = 'earlier requests take too long for this one to finish within its timeout'
+  return withoutStack(() => failureOf(message, 'overloaded', { shed: true }, reason))
+}
+
+/** The error for a request beyond `requestsInFlightMax`. */
+export function tooManyRequests(count: number): RingspunError {
+  const reason = `this thread has ${count} open requests, which is the limit: await some of them, or use putMany and getMany, which send a part at a time`
+  const details = { limit: limits.requestsInFlightMax, shed: true }
+  return withoutStack(() => new RingspunError('overloaded', reason, details))
+}
+
+/** Whether this thread refused the request because of its own backlog, which a retry would only lengthen. */
+export function isShed(error: unknown): boolean {
+  return error instanceof RingspunError && error.details['shed'] === true
+}
+
+/** Capturing a stack trace takes longer than a put. `Reflect.set` tolerates a frozen `Error`. */
+function withoutStack(create: () => RingspunError): RingspunError {
+  const { stackTraceLimit } = Error
+  Reflect.set(Error, 'stackTraceLimit', 0)
+  try {
+    return create()
+  } finally {
+    Reflect.set(Error, 'stackTraceLimit', stackTraceLimit)
+  }
+}
+
+/** Rejects only after yielding to the event loop, which a caller's retry loop would otherwise block. */
+export function refusedLater(reason: RingspunError): Promise<never> {
+  return pace.nextTurn().then(() => Promise.reject(reason))
+}

@@ -1,0 +1,33 @@
+// Rejects the requests that the send window has shed. A long queue expires almost at once, and rejecting it
+// in one step would block this thread until the requests in flight had missed their deadlines too.
+//
+// Invariant: a request is rejected only after the event loop has turned, so no retry loop can block it.
+
+import type { OpenRequest } from './open-request.js'
+import { pace } from './pace.js'
+import { shedError } from './refusals.js'
+
+/** How many of the requests that have waited are rejected per turn of the event loop. */
+const expiredPerTurn = 1_024
+
+export class ShedRequests {
+  private refused: OpenRequest[] = []
+  private readonly expired: OpenRequest[] = []
+
+  get size(): number {
+    return this.refused.length + this.expired.length
+  }
+
+  /** Those that were refused on arrival are all rejected in the next turn, or they would pile up. */
+  add(open: OpenRequest, hasWaited: boolean): void {
+    if (this.size === 0) void pace.nextTurn().then(this.rejectSome)
+    ;(hasWaited ? this.expired : this.refused).push(open)
+  }
+
+  private readonly rejectSome = (): void => {
+    const due = this.expired.splice(0, expiredPerTurn).concat(this.refused)
+    this.refused = []
+    for (const open of due) open.reject(shedError(open.envelope.message))
+    if (this.size > 0) void pace.nextTurn().then(this.rejectSome)
+  }
+}

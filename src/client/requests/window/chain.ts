@@ -1,0 +1,31 @@
+// A doubly linked FIFO list whose items hold the links, so that any item can leave it in constant time.
+
+export interface Link<T> {
+  previous: T | undefined
+  next: T | undefined
+}
+
+export class Chain<T extends Link<T>> {
+  first: T | undefined
+  size = 0
+  private last: T | undefined
+
+  push(item: T): void {
+    item.previous = this.last
+    if (this.last === undefined) this.first = item
+    else this.last.next = item
+    this.last = item
+    this.size++
+  }
+
+  remove(item: T): void {
+    const { previous, next } = item
+    if (previous === undefined) this.first = next
+    else previous.next = next
+    if (next === undefined) this.last = previous
+    else next.previous = previous
+    item.previous = undefined
+    item.next = undefined
+    this.size--
+  }
+}
