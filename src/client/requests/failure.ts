@@ -1,11 +1,12 @@
-// Builds the error of a failed request. Its message names the operation, the key and the reason, and says
-// whether a write may have taken effect.
+// Recognizes a failed request, and builds its error. The message names the operation, the key and the reason,
+// and says whether a write may have taken effect.
 
 import { type ErrorCode, type ErrorDetails, errorTable, RingspunError } from '../../base/errors.js'
 import { bucketOf } from '../../base/internal-key.js'
 import type { Key } from '../../base/units.js'
-import type { Message } from '../../core/protocol/envelope.js'
+import type { ClientMessage, Message } from '../../core/protocol/envelope.js'
 import type { Put } from '../../core/protocol/write.js'
+import { isLocked } from '../../core/versions/lock-version.js'
 import { splitKey } from '../arguments/keys.js'
 
 /** The number of characters of a key that a message shows. `details` contains the whole key. */
@@ -114,4 +115,13 @@ function reasonOf(code: ErrorCode, { exists, changed, cleared, refused, number }
   if (code === 'deadline') return 'no response before the deadline'
   if (code === 'quorum-lost') return 'too few replicas acknowledged the write'
   return code.replaceAll('-', ' ')
+}
+
+export function failedWith(response: ClientMessage, code: ErrorCode): boolean {
+  return 'code' in response && response.code === code
+}
+
+export function meetsLock(message: ClientMessage): boolean {
+  if (message.type === 'get-answered') return isLocked(message.object)
+  return message.type === 'put-failed' && message.details['locked'] === true
 }
