@@ -1,5 +1,5 @@
 // A cache holds more than any host, because its tier is a Redis or Valkey Cluster. Here, the hosts are two
-// clusters in one process. The program writes 8 MB under a new prefix, which expire within minutes.
+// clusters in one process. The program writes 8 MB under a new prefix. All but one small key expire soon.
 // Run it with: node examples/outgrow/redis-cluster.mjs redis://HOST:PORT
 
 import { randomUUID } from 'node:crypto'

@@ -5,7 +5,9 @@ import { expect, test } from 'vitest'
 import { queuesMax } from '../../dist/adapters/bullmq-status.js'
 import { replicasDefault } from '../../dist/adapters/jetstream-home/stream.js'
 import { entriesMax } from '../../dist/adapters/redis-tier/invalidation-log.js'
+import { verifyEveryMs } from '../../dist/adapters/redis-tier/watcher.js'
 import { tierTimeoutMsDefault } from '../../dist/adapters/redis-tier/with-timeout.js'
+import { tombstoneWhenFullMs } from '../../dist/adapters/redis-tier/writes.js'
 import { patternBytesMax } from '../../dist/base/glob.js'
 import { unusedMsMax } from '../../dist/base/installation/private-copy.js'
 import { limits } from '../../dist/base/limits.js'
@@ -176,6 +178,9 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
   ],
   'docs/guides/hosts.md': [
     ['stream of the last #', entriesMax],
+    ['as fresh for longer than # seconds', verifyEveryMs / 1_000],
+    ['which is # seconds by default', (verifyEveryMs + 2 * tierTimeoutMsDefault) / 1_000],
+    ['beyond `maxmemory` for # seconds', tombstoneWhenFullMs / 1_000],
     ['waits at most # seconds', catchUpMsMax / 1_000],
   ],
   'docs/internals/homes.md': [
