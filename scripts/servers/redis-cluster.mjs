@@ -1,15 +1,31 @@
-// Runs a Redis Cluster on loopback, with three shards of one primary and one replica each. The servers have no
-// persistence, so a killed server restarts empty. Each also listens on a Unix socket.
+// Runs a Redis Cluster on loopback, with three shards of one primary and one replica each. The servers have
+// no persistence, so a killed server restarts empty. Each also listens on a Unix socket.
 
+import { randomInt } from 'node:crypto'
+import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { Redis } from 'ioredis'
-import { freePorts, startProgram, until } from './program.mjs'
+import { startProgram, until } from './program.mjs'
 
 const shardCount = 3
 const slotCount = 16_384
 const nodeTimeoutMs = 2_000
 
 const firstSlotOf = (shard) => Math.floor((shard * slotCount) / shardCount)
+
+const assignedPorts = new Set()
+
+/** Avoids the ephemeral ports, any of which an outgoing connection could take while its server is down. */
+async function unusedPort() {
+  const port = randomInt(12_000, 32_000)
+  if (assignedPorts.has(port)) return unusedPort()
+  assignedPorts.add(port)
+  const isFree = await new Promise((resolve) => {
+    const probe = createServer().once('error', () => resolve(false))
+    probe.listen(port, '127.0.0.1', () => probe.close(() => resolve(true)))
+  })
+  return isFree ? port : unusedPort()
+}
 
 class Server {
   isRunning = false
@@ -68,7 +84,9 @@ export class RedisCluster {
   async start(program, dir) {
     const { servers } = this
     while (servers.length < 2 * shardCount) {
-      servers.push(new Server(program, join(dir, String(servers.length)), await freePorts(2)))
+      servers.push(
+        new Server(program, join(dir, String(servers.length)), [await unusedPort(), await unusedPort()]),
+      )
       await servers.at(-1).start()
     }
     for (let shard = 0; shard < shardCount; shard++) {

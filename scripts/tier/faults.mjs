@@ -1,5 +1,6 @@
 // The faults of the tier's checker. Each takes a run (run.mjs), lets the hosts change values while the fault
-// lasts, and repairs it. A fault either ends within the tier's timeout, shortly after it, or outlasts the bound.
+// lasts, and repairs it. A fault ends within the tier's timeout, ends shortly after it, or outlasts
+// the bound.
 
 import { until } from '../servers/program.mjs'
 

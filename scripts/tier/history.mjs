@@ -35,7 +35,7 @@ export class History {
     }
   }
 
-  /** Exempts the removals that a replaced primary may have acknowledged since `from`, which Redis discards. */
+  /** Exempts the removals that a replaced primary has acknowledged since `from`. Redis discards them. */
   exempt(shard, from) {
     for (const removal of this.removals) removal.isLost ||= removal.shard === shard && removal.at >= from
   }

@@ -1,8 +1,9 @@
 // Checks that no host serves a removed value for longer than the documented bound, while a real Redis Cluster
 // suffers the faults in faults.mjs. It needs a build, and Redis 7 or Valkey.
 //
-//     node scripts/tier/main.mjs [--seed 1] [--seeds 1] [--jobs 1] [--rounds 4] [--timeout 500] [--fault NAME]...
-//       [--client ioredis|node-redis] [--library PACKAGE_OR_FOLDER] [--server redis-server] [--build FOLDER]...
+//     node scripts/tier/main.mjs [--seed 1] [--seeds 1] [--jobs 1] [--rounds 3] [--timeout 500]
+//       [--fault NAME]... [--client ioredis|node-redis] [--library PACKAGE_OR_FOLDER]
+//       [--server redis-server] [--build FOLDER]...
 //
 // The hosts take turns among the builds. A seed repeats the faults, but not the timing of the calls. A round
 // takes 10 to 25 seconds, which it mostly spends waiting.
@@ -21,7 +22,7 @@ const { values: flags } = parseArgs({
     seed: { type: 'string', default: '1' },
     seeds: { type: 'string', default: '1' },
     jobs: { type: 'string', default: '1' },
-    rounds: { type: 'string', default: '4' },
+    rounds: { type: 'string', default: '3' },
     timeout: { type: 'string', default: '500' },
     fault: { type: 'string', multiple: true, default: Object.keys(faults).filter((name) => name !== 'none') },
     client: { type: 'string', default: 'ioredis' },

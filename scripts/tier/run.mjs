@@ -16,7 +16,7 @@ import { openHost, prefix } from './host.mjs'
 const keys = Array.from({ length: 24 }, (_, id) => `key-${id}`)
 const tagOf = (key) => `tag-${keys.indexOf(key) % 8}`
 const methods = ['delete', 'delete', 'delete', 'set', 'set', 'set', 'invalidate', 'invalidate']
-/** Changes stop this long after a fault has begun, so that the rest of a long fault can reveal missed ones. */
+/** Changes stop this long into a fault, so that the rest of a long fault can reveal missed ones. */
 const changingMsMax = 2_500
 
 class Run {
@@ -58,6 +58,11 @@ class Run {
     this.shards = new Map()
     for (const key of keys) this.shards.set(key, await this.redis.shardOf(prefix + key))
     for (const place of [0, 1, 2]) await this.replaceHost(place)
+    // A fault can reveal nothing until the hosts use the tier and have copies.
+    for (const { name, cache } of this.hosts) {
+      await until(name, () => cache.set('probe', 0))
+      await until(name, () => keys.every((key) => cache.peek(key)?.state === 'fresh'))
+    }
   }
 
   async replaceHost(place) {
