@@ -1,0 +1,87 @@
+// Tests that an attached thread's writes wait until the owning thread has stored their bucket's properties.
+
+import { expect, test } from 'vitest'
+import { type NotStored, UnstoredBuckets } from '../../../dist/client/attach/unstored-buckets.js'
+import { Buckets } from '../../../dist/client/catalog/buckets.js'
+import type { Envelope } from '../../../dist/core/protocol/envelope.js'
+import { codesOf, requestOf, settingsOf } from '../catalog/helpers.js'
+
+const diskFull: NotStored = { code: 'storage-unavailable', reason: 'full', details: {}, stored: undefined }
+
+function open() {
+  const buckets = new Buckets(settingsOf())
+  const asked: { readonly properties: object; readonly done: (failure?: NotStored) => void }[] = []
+  const sent: string[] = []
+  const replies: Envelope[] = []
+  const send = ({ message }: Envelope) => void sent.push(message.type)
+  const unstored = new UnstoredBuckets({
+    buckets,
+    hasDirectory: true,
+    store: (_name, { properties }, done) => void asked.push({ properties, done }),
+    send,
+    reply: (response) => void replies.push(response),
+    logError: () => {},
+  })
+  const submit = (type: 'put' | 'get', bucket = 'b') => {
+    const request = requestOf(type, bucket)
+    if (!unstored.intercept(request)) send(request)
+  }
+  const respond = (failure?: NotStored) => asked.shift()?.done(failure)
+  return { buckets, unstored, asked, sent, replies, submit, respond }
+}
+
+test('a write waits for all unstored changes of its bucket, and a later read waits behind it', () => {
+  const { unstored, sent, submit, respond } = open()
+  unstored.use('b', { ttl: 5 })
+  unstored.use('b', { w: 3 })
+  submit('get')
+  submit('put', 'other')
+  expect(sent.splice(0)).toEqual(['get', 'put'])
+  submit('put')
+  submit('get')
+  respond()
+  expect(sent).toEqual([])
+  respond()
+  expect(sent).toEqual(['put', 'get'])
+})
+
+test('the first write to a bucket without properties waits until the bucket is recorded', () => {
+  const { unstored, sent, submit, respond } = open()
+  unstored.record('b')
+  submit('put')
+  expect(sent).toEqual([])
+  respond()
+  expect(sent).toEqual(['put'])
+})
+
+test('if the properties cannot be stored, the waiting writes are refused, and the next write tries again', () => {
+  const { unstored, asked, sent, replies, submit, respond } = open()
+  unstored.use('b', { ttl: 5 })
+  submit('put')
+  submit('get')
+  respond(diskFull)
+  expect([codesOf(replies), sent.splice(0), asked]).toEqual([['storage-unavailable'], ['get'], []])
+  submit('put')
+  expect([sent, asked]).toMatchObject([[], [{ properties: { ttl: 5 } }]])
+  respond()
+  expect(sent).toEqual(['put'])
+})
+
+test('a failed setBucket returns to the stored properties', async () => {
+  const { buckets, unstored, respond } = open()
+  const changed = unstored.set('b', { ttl: 5 })
+  expect(buckets.get('b').ttl).toBe(5)
+  respond({ ...diskFull, stored: { ttl: 1 } })
+  await expect(changed).rejects.toMatchObject({ code: 'storage-unavailable' })
+  expect(buckets.get('b').ttl).toBe(1)
+})
+
+test('after a handover, writes wait until the next holder has stored the properties', () => {
+  const [last, next] = [open(), open()]
+  last.unstored.use('b', { ttl: 5 })
+  last.unstored.moveTo(next.unstored)
+  next.submit('put')
+  expect([next.sent, next.buckets.get('b').ttl]).toEqual([[], 5])
+  next.respond()
+  expect(next.sent).toEqual(['put'])
+})
