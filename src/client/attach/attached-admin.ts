@@ -1,7 +1,6 @@
 // `cluster.admin` in a thread that does not own the nodes: an attached thread, or a process that opened the
-// cluster with `shared: true`. Backups and repairs run from here. The owner runs the other calls.
-//
-// Invariant: a call is sent again to a new holder only if it is idempotent, or certainly had no effect.
+// cluster with `shared: true`. Backups and repairs run from here. The owner runs the other calls, and
+// owner-calls.ts says what a handover does to each of them.
 
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'

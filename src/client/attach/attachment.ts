@@ -39,13 +39,7 @@ import type {
   ToAttached,
   Welcome,
 } from './handle.js'
-import {
-  deletesKeys,
-  errorOfCall,
-  isUnrepeatable,
-  type PendingCall,
-  unlessOwnerHangs,
-} from './pending-call.js'
+import { closedBeforeResponse, type OwnerCall, OwnerCalls, unlessOwnerHangs } from './owner-calls.js'
 import { PublishedRequests } from './published-requests.js'
 import { renewedMessage } from './renewed-message.js'
 import { type NotStored, UnstoredBuckets } from './unstored-buckets.js'
@@ -103,11 +97,10 @@ export class Attachment {
   private finalStatus: Departed['status'] | undefined
   /** The ring at the time of attaching. */
   private readonly firstRing: Ring
-  /** The pending calls, by call number. */
-  private readonly calls = new Map<number, PendingCall>()
-  private lastCall = 0
-  private isEnded = false
-  private isHeld = false
+  private readonly calls = new OwnerCalls({
+    post: (message) => this.port.postMessage(message),
+    holdIfDetached: () => this.holdIfDetached(),
+  })
   /** The buckets whose declaration for transactions the owning thread has confirmed. */
   private readonly transactionalBuckets = new Set<string>()
   /** Whether the data directory is known to be marked as containing data types. */
@@ -221,7 +214,7 @@ export class Attachment {
   private holdIfDetached(): void {
     this.published?.checkNodes()
     this.changeFile?.catchUp()
-    if (!this.changeFile?.isLost || this.isHeld) return
+    if (!this.changeFile?.isLost || !this.calls.isSending) return
     this.hold()
     void this.leave()
   }
@@ -271,7 +264,7 @@ export class Attachment {
       buckets: this.buckets,
       hasDirectory: this.settings.dir !== undefined,
       store: (name, { properties, isWritten = false }, done) =>
-        this.pass({
+        this.calls.send({
           wanted: { type: 'set-bucket', bucket: [name, properties], isWritten },
           details: { bucket: name },
           resolve: (result) => done(result as NotStored | undefined),
@@ -328,18 +321,8 @@ export class Attachment {
       this.client.transport.connect(message.wire)
     } else if (message.type === 'bucket') this.follower.receive(message)
     else if (message.type === 'bucket-state') void this.confirmBucket(message)
-    else if (message.type === 'answered') {
-      const call = this.calls.get(message.call)
-      const { failure } = message
-      if (call !== undefined && this.isHeld && failure?.code === 'closed') {
-        // The call had no effect, so the next holder runs it.
-        call.wasSent = false
-        return
-      }
-      this.calls.delete(message.call)
-      if (failure === undefined) call?.resolve(message.result)
-      else call?.reject(errorOfCall(call, failure))
-    } else if (message.type === 'home-news') this.homeState = message.news
+    else if (message.type === 'answered') this.calls.receive(message)
+    else if (message.type === 'home-news') this.homeState = message.news
     else if (message.type === 'log') this.settings.log(message.level, message.text)
     else if (isFromRelay(message)) this.relay?.receive(message)
   }
@@ -375,23 +358,19 @@ export class Attachment {
     this.client.core.current.requests.close()
     this.client.stop()
     this.relay?.retire('closed')
-    this.isEnded = true
-    const lost = (details: ErrorDetails) =>
-      new RingspunError('coordinator-lost', 'the cluster was closed before the response arrived', details)
-    for (const { details, reject } of this.calls.values()) reject(lost(details))
-    this.unstored.close((bucket) => lost({ bucket }))
-    this.calls.clear()
+    this.calls.end()
+    this.unstored.close((bucket) => closedBeforeResponse({ bucket }))
   }
 
   /** Whether any request or call is waiting for a response. */
   get isAwaiting(): boolean {
-    return this.calls.size > 0 || this.client.core.current.requests.isBusy
+    return this.calls.isAwaiting || this.client.core.current.requests.isBusy
   }
 
   /** Called when the nodes are stopping and another process will take over. New requests await `moveTo`. */
   hold(): void {
     const { requests, caches } = this.client.core.current
-    this.isHeld = true
+    this.calls.hold()
     requests.hold()
     caches.stopStoring()
     caches.breaker.expect('failover')
@@ -402,9 +381,9 @@ export class Attachment {
    * thread is waiting.
    */
   async leave(): Promise<void> {
-    const hasNoClear = () => ![...this.calls.values()].some(isUnrepeatable)
+    const mayRepeatAll = () => !this.calls.hasUnrepeatable
     const hasResponses = () => this.client.core.current.requests.outstanding === 0
-    await Promise.all([pollUntil(hasResponses, closeMsMax), pollUntil(hasNoClear, closeMsMax)])
+    await Promise.all([pollUntil(hasResponses, closeMsMax), pollUntil(mayRepeatAll, closeMsMax)])
     this.port.close()
   }
 
@@ -430,21 +409,7 @@ export class Attachment {
     // have yet.
     this.unstored.moveTo(next.unstored)
     requests.moveTo(core.current.requests, (message) => renewedMessage(message, generations))
-    for (const call of this.calls.values()) {
-      if (call.wanted.type === 'set-bucket' || call.wanted.type === 'resume-snapshots') continue
-      // The table of requests has already failed such a write, or moved such a read.
-      if (call.wanted.type === 'decide') continue
-      if (!isUnrepeatable(call)) next.pass(call)
-      else
-        call.reject(
-          new RingspunError(
-            'coordinator-lost',
-            'the nodes stopped before they confirmed the deletion: it may have taken effect',
-            call.details,
-          ),
-        )
-    }
-    this.calls.clear()
+    this.calls.moveTo(next.calls)
     this.client.stop()
     caches.retire()
     this.relay?.retire('replaced')
@@ -458,7 +423,7 @@ export class Attachment {
 
   /** Applies the properties at once, and resolves when the owning thread has stored them. */
   async setProperties(name: string, properties: Partial<BucketProperties>): Promise<void> {
-    if (this.isEnded) throw new RingspunError('closed', 'the cluster is closed', { bucket: name })
+    if (this.calls.isEnded) throw new RingspunError('closed', 'the cluster is closed', { bucket: name })
     this.catchUp()
     await unlessOwnerHangs('setBucket', name, this.unstored.set(name, properties))
   }
@@ -489,20 +454,8 @@ export class Attachment {
    */
   askOwningThread<R = void>(wanted: OwnerRequest, details: ErrorDetails = {}, code?: ErrorCode): Promise<R> {
     return new Promise((resolve, reject) =>
-      this.pass({ wanted, code, details, resolve: resolve as PendingCall['resolve'], reject }),
+      this.calls.send({ wanted, code, details, resolve: resolve as OwnerCall['resolve'], reject }),
     )
-  }
-
-  private pass(call: PendingCall): void {
-    if (this.next !== undefined) return this.next.pass(call)
-    if (this.isEnded) return call.reject(new RingspunError('closed', 'the cluster is closed', call.details))
-    if (deletesKeys(call.wanted)) this.holdIfDetached()
-    call.wasSent = !this.isHeld
-    const number = ++this.lastCall
-    this.calls.set(number, call)
-    // The next holder will run this call, so the one that is stopping must not run it too.
-    if (this.isHeld && deletesKeys(call.wanted)) return
-    this.port.postMessage({ type: 'ask', call: number, wanted: call.wanted } satisfies FromAttached)
   }
 
   get ring(): Ring {
@@ -520,7 +473,7 @@ export class Attachment {
   private async detach(msMax: number): Promise<void> {
     const until = now() + msMax
     await this.client.finishRequests(msMax)
-    await pollUntil(() => this.calls.size === 0, until - now())
+    await pollUntil(() => !this.calls.isAwaiting, until - now())
     this.client.stop()
     this.relay?.leave()
     this.port.close()
