@@ -34,6 +34,8 @@ interface Scenario {
 /** Node 1 coordinates five writes of a key, loses them all, and restarts without a message from its peers. */
 function forgotten(seed: number, sameIncarnation: boolean): Scenario {
   const world = startWorld({ seed, nodes: 3, sameIncarnation })
+  // Otherwise, node 1 would coordinate during its recovery only if no other replica could.
+  world.logShifts.isRecovering = () => false
   const key = keyLedBy(world, 1)
   let context: Context | undefined
   for (let i = 1; i <= 5; i++) {
