@@ -22,6 +22,20 @@ export class Inbox {
     this.envelopes.splice(this.taken, 0, envelope)
   }
 
+  /**
+   * Like `take`, but a replication batch counts as its copies. A node that has fallen behind would otherwise
+   * store thousands of them in one turn, and look hung meanwhile.
+   */
+  takeWork(most: number): readonly Envelope[] {
+    const { envelopes, taken } = this
+    let end = taken
+    for (let work = 0; work < most && end < envelopes.length; end++) {
+      const { message } = envelopes[end] as Envelope
+      work += message.type === 'replicate-run' ? message.levels.length : 1
+    }
+    return this.take(end - taken)
+  }
+
   /** Removes and returns the oldest messages, up to the given number. */
   take(most: number): readonly Envelope[] {
     const { envelopes, taken } = this

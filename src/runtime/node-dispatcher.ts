@@ -145,7 +145,7 @@ export class NodeDispatcher implements Dispatcher {
     const { reads, backpressure, prefetch } = this.engine
     reads.releaseReady(this.resume)
     backpressure.release(this.dispatch)
-    const gathered = this.router.inbox.take(limits.turnMessagesMax)
+    const gathered = this.router.inbox.takeWork(limits.turnMessagesMax)
     prefetch.load(gathered)
     for (const envelope of gathered) this.dispatch(envelope)
     this.cleanup.pump()
