@@ -296,6 +296,10 @@ export class NodeDispatcher implements Dispatcher {
     const { ring } = this.cluster
     const { owners } = this.actors.hintedHandoff
     if (ring === undefined || (owners.size === 0 && serving.hasNoHints)) return
-    serving.setHintOwners(owners.keys(), ring.nodes)
+    const kept = [...owners].filter(([owner, { isAssumed }]) => !isAssumed || serving.mayHaveInherited(owner))
+    serving.setHintOwners(
+      kept.map(([owner]) => owner),
+      ring.nodes,
+    )
   }
 }

@@ -236,7 +236,7 @@ export function ringChanged(state: HintedHandoffState, message: RingChanged, tur
   if (state.ring === undefined && !turn.objects.isEmpty) {
     // This includes nodes that have left the cluster, whose keys have moved to other nodes.
     for (let node = 1; node <= limits.nodesMax; node++) {
-      if (node !== state.self.node) hintsOf(state, node, turn.now)
+      if (node !== state.self.node) hintsOf(state, node, turn.now).isAssumed = true
     }
     const owners = Array.from({ length: limits.nodesMax }, (_, index) => index + 1)
     // One walk for all owners, so that unflushed hints are flushed only once.
@@ -272,6 +272,7 @@ export function countPage(
   const hints = state.owners.get(takePage(walk, message))
   if (hints !== undefined) {
     hints.count += message.rows.length
+    if (message.rows.length > 0) hints.isAssumed = false
     for (const { key, object } of message.rows) hints.bytes += key.length + object.length
   }
   countNext(state, walk, turn)

@@ -147,6 +147,7 @@ export function storeHint(
   turn.count('hintsKept')
   hints.bytes += bytesAdded
   hints.storedInRound++
+  hints.isAssumed = false
   hints.round?.rewritten.add(hint)
   const delivery = state.deliveriesByHint.get(hint)
   if (delivery !== undefined) delivery.isStale = true

@@ -25,6 +25,8 @@ export interface OwnerHints {
    */
   storedInRound: number
   round: DeliveryRound | undefined
+  /** True while this incarnation knows of no such hint, and only checks whether it has inherited any. */
+  isAssumed: boolean
 }
 
 /** One pass over all hints for an owner. */
@@ -136,7 +138,7 @@ export function deleteHint(
 export function hintsOf(state: HintedHandoffState, owner: NodeId, now: Millis): OwnerHints {
   let hints = state.owners.get(owner)
   if (hints === undefined) {
-    hints = { count: 0, bytes: 0, since: now, storedInRound: 0, round: undefined }
+    hints = { count: 0, bytes: 0, since: now, storedInRound: 0, round: undefined, isAssumed: false }
     state.owners.set(owner, hints)
   }
   return hints
