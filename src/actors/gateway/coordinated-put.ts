@@ -3,10 +3,10 @@
 // response to the client.
 //
 // The put goes to the replica that responded first to the client's last read, or else to the first healthy
-// node. If that coordinator hangs or dies, the put is also sent to another. The attempts are numbered, and a
-// later attempt's version supersedes those of earlier attempts, so the put still results in one version
-// (docs/internals/coordination.md). Conditional puts take this path only while no primary is up, in which
-// case a fallback decides alone.
+// node, unless that one has stalled or is recovering. If the coordinator stalls (hedged-puts.ts), hangs or
+// dies, the put is also sent to another. The attempts are numbered, and a later attempt's version supersedes
+// those of earlier attempts, so the put still results in one version (docs/internals/coordination.md).
+// Conditional puts take this path only while no primary is up, in which case a fallback decides alone.
 
 import { type ErrorCode, type ErrorDetails, errorTable } from '../../base/errors.js'
 import type { Incarnation, NodeId, RequestId } from '../../base/units.js'
@@ -31,6 +31,7 @@ import { join } from '../../core/versions/vector.js'
 import { nextWriteTimestamp } from '../../core/versions/write.js'
 import { coordinatorOf, hasDiedOrRestarted, isHealthy, primariesReached } from '../active-preference.js'
 import { fullAmong, type GatewayTurn, startCountOf } from '../actor.js'
+import { hedgingPutsMax } from '../stalls.js'
 import { addPending, fail, isPastDeadline, type RequestKind, sweepMs } from './pending-requests.js'
 import type { CoordinatedPut, GatewayState, Pending, PendingAttempt } from './state.js'
 
@@ -41,7 +42,7 @@ const coordinatorsMax = 5
  * The maximum number of puts that have two coordinators at once. It lets the puts of one unresponsive node
  * move to other nodes within a few sweeps.
  */
-const hedgedMax = 64
+export const hedgedMax = 64
 /** The reduced limit while all nodes are slow for lack of CPU, when each extra attempt adds to their load. */
 const hedgedMaxOverloaded = 4
 
@@ -58,10 +59,16 @@ export function putByCoordinator(
   turn: GatewayTurn,
   earlier: PriorWork = {},
 ): void {
+  const { message } = envelope
+  const hedgeMs = state.coordinators.hedgeMs * stallFactorOf(message)
+  const mayHedge =
+    canAvoidOneReplica(message) && earlier.direct === undefined && state.pending.size <= hedgingPutsMax
   const put: CoordinatedPut = {
     envelope,
     begunAt: turn.now,
     stamp: nextPutTimestamp(state, envelope.message, turn),
+    mayHedge,
+    aloneUntil: turn.now + (mayHedge ? Math.min(hedgeMs, coordinatorSilentMs) : coordinatorSilentMs),
     read: earlier.read,
     direct: earlier.direct,
     mayBeStored: earlier.mayBeStored === true,
@@ -72,9 +79,46 @@ export function putByCoordinator(
   tryNext(state, put, turn)
 }
 
+/** Whether another coordinator could finish the put while the first one is paused. */
+function canAvoidOneReplica(message: Put): boolean {
+  return message.w < message.n && !needsRead(message)
+}
+
+/** A coordinator that needs another node's log gets the time to go around a stalled one itself. */
+export function stallFactorOf({ dw }: Put): number {
+  return dw > 1 ? 2 : 1
+}
+
+/** Returns a healthy primary that has neither stalled nor restarted recently, preferably the put's choice. */
+export function responsiveCoordinator(
+  state: GatewayState,
+  { envelope: { message }, tried }: CoordinatedPut,
+  turn: GatewayTurn,
+  except: NodeId = 0,
+): NodeId | undefined {
+  const { ring, coordinators } = state
+  if (ring === undefined || needsRead(message)) return undefined
+  const list = preferenceList(ring, partitionOf(ring, message.hash))
+  const stallMs = coordinators.hedgeMs * stallFactorOf(message)
+  let first: NodeId | undefined
+  let recovering: NodeId | undefined
+  for (let slot = 0; slot < message.n && slot < list.length; slot++) {
+    const node = list[slot] as NodeId
+    if (node === except || !isHealthy(state, node) || tried.includes(node)) continue
+    if ((coordinators.silentMs(node, turn.now) ?? 0) > stallMs) continue
+    if (turn.logShifts.isRecovering(node)) recovering ??= node
+    else if (node === message.coordinator) return node
+    else first ??= node
+  }
+  return first ?? recovering
+}
+
 /** Sends the put to the next coordinator, or refuses it when there is none. */
 function tryNext(state: GatewayState, put: CoordinatedPut, turn: GatewayTurn): void {
-  const coordinator = nextCoordinator(state, put)
+  // A replica that has overtaken a direct put must coordinate it, because only it knows the later timestamp.
+  const isNamed = put.direct !== undefined && put.tried.length === 0
+  const coordinator =
+    (isNamed ? undefined : responsiveCoordinator(state, put, turn)) ?? nextCoordinator(state, put)
   if (coordinator === undefined) refuseUnavailable(state, put, turn)
   else attempt(state, put, coordinator, turn)
 }
@@ -132,7 +176,7 @@ function attempt(state: GatewayState, put: CoordinatedPut, coordinator: NodeId, 
     priorRead: read,
     attempt: needsRead(message)
       ? undefined
-      : { number: nextAttempt(state, put), begunAt: put.begunAt, stamp: put.stamp },
+      : { number: nextAttempt(state, put), aloneUntil: put.aloneUntil, stamp: put.stamp },
   })
   const pending: PendingAttempt = {
     type: 'attempt',
@@ -141,11 +185,13 @@ function attempt(state: GatewayState, put: CoordinatedPut, coordinator: NodeId, 
     coordinator,
     startCount: startCountOf(state, coordinator),
     wasPrimary: fallbackFor === 0,
-    silentAt: turn.now + coordinatorSilentMs,
+    sentAt: turn.now,
     hasSecondCoordinator: false,
   }
   const request = addPending(state, pending, turn)
   requests.push(request)
+  // A put that needs every replica can be late through no fault of its coordinator.
+  if (canAvoidOneReplica(message)) state.coordinators.noteAsked(coordinator, turn.now)
   turn.send(vnodeAddress(coordinator, partition), sent, request, envelope.deadline)
 }
 
@@ -182,7 +228,7 @@ export function askSecondCoordinators(
 }
 
 function isSilent(pending: Pending, { now }: GatewayTurn): pending is PendingAttempt {
-  return pending.type === 'attempt' && now >= pending.silentAt
+  return pending.type === 'attempt' && now >= pending.sentAt + coordinatorSilentMs
 }
 
 /**
@@ -214,7 +260,17 @@ function coordinatorSilent(state: GatewayState, pending: PendingAttempt, turn: G
   if (isHealthy(state, coordinator) && !mayHaveForwarded(state, pending)) return
   if (!put.tried.includes(coordinator)) put.tried.push(coordinator)
   const next = nextCoordinator(state, put)
-  if (next === undefined || !isHealthy(state, next)) return
+  if (next !== undefined && isHealthy(state, next)) addCoordinator(state, pending, next, turn)
+}
+
+export function addCoordinator(
+  state: GatewayState,
+  pending: PendingAttempt,
+  next: NodeId,
+  turn: GatewayTurn,
+): void {
+  const { put, coordinator } = pending
+  if (!put.tried.includes(coordinator)) put.tried.push(coordinator)
   pending.hasSecondCoordinator = true
   put.mayBeStored = true
   attempt(state, put, next, turn)
@@ -276,8 +332,9 @@ export function putResponse(
 ): void {
   const pending = state.pending.get(envelope.request)
   if (pending?.type !== 'attempt') return
-  const { put } = pending
+  const { put, sentAt } = pending
   closeAttempts(state, put)
+  if (canAvoidOneReplica(put.envelope.message)) state.coordinators.noteWait(turn.now - sentAt)
   if (put.attempt !== 0) state.putSeries.acknowledged(put.envelope.message.hash, put.attempt)
   // Later puts from this gateway must get greater timestamps.
   if (put.stamp !== 0) state.lastStamp = Math.max(state.lastStamp, message.context.stamp)

@@ -38,10 +38,14 @@ export function isPastDeadline(
 export function addPending(state: GatewayState, pending: Pending, turn: GatewayTurn): RequestId {
   const request = nextRequest(state)
   state.pending.set(request, pending)
-  if (state.sweeping) return request
-  state.sweeping = true
-  turn.after(sweepMs, state.self, { type: 'request-sweep-due' })
+  if (!state.sweeping) sweepLater(state, turn)
   return request
+}
+
+export function sweepLater(state: GatewayState, turn: GatewayTurn): void {
+  state.sweeping = true
+  state.sweepDue = turn.now + sweepMs
+  turn.after(sweepMs, state.self, { type: 'request-sweep-due' })
 }
 
 /** The pause between attempts while replicas catch up. More frequent attempts would slow them down. */

@@ -1,6 +1,7 @@
 // Selects the node whose gateway serves the client's next request under server-driven coordination (Dynamo
-// 6.4). Nodes are used round-robin, but a node is skipped in two cases:
+// 6.4). Nodes are used round-robin, but a node is skipped in three cases:
 //
+// - It has stalled (actors/stalls.ts). It is used again at its next response.
 // - It is slow or suspected. The dispatcher of the client's thread probes it, and it is used again as soon as
 //   it responds (membership/suspicion).
 // - It has let a request time out. It is then skipped with exponential backoff, even if it responds to
@@ -10,6 +11,7 @@
 
 import type { Millis, NodeId } from '../../base/units.js'
 import { isHealthy } from '../active-preference.js'
+import { Stalls } from '../stalls.js'
 import type { GatewayState } from './state.js'
 
 const pauseMs: Millis = 10_000
@@ -23,6 +25,7 @@ export class GatewayRotation {
    */
   private readonly skippedUntil: Millis[] = []
   private readonly pauses: number[] = []
+  private readonly stalls = new Stalls()
 
   /** Returns the next node, or undefined if no node is alive. Calls with one `hash` prefer one node. */
   next(
@@ -38,7 +41,15 @@ export class GatewayRotation {
     for (let i = 1; i <= nodes.length && least > 0; i++) {
       const node = nodes[(at + i) % nodes.length] as NodeId
       if (!isAlive(node)) continue
-      const doubts = !isHealthy(state, node) ? 2 : now < (this.skippedUntil[node] ?? 0) ? 1 : 0
+      // The requests of one key stay in order only while they use one gateway.
+      const hasStalled = hash === undefined && this.stalls.hasStalled(node, now)
+      const doubts = !isHealthy(state, node)
+        ? 3
+        : now < (this.skippedUntil[node] ?? 0)
+          ? 2
+          : hasStalled
+            ? 1
+            : 0
       if (doubts >= least) continue
       best = node
       least = doubts
@@ -47,8 +58,14 @@ export class GatewayRotation {
     return best
   }
 
+  sent(node: NodeId, now: Millis): void {
+    this.stalls.noteAsked(node, now)
+  }
+
   /** Records that a request served by this node has completed in time or has timed out. */
   ended(state: GatewayState, node: NodeId, isInTime: boolean, now: Millis): void {
+    const waitedMs = this.stalls.noteResponse(node, now)
+    if (waitedMs !== undefined) this.stalls.noteWait(waitedMs)
     if (isInTime) {
       this.skippedUntil[node] = 0
       this.pauses[node] = 0

@@ -3,11 +3,11 @@
 // have replaced it. In both cases nothing is written again. Otherwise the coordinator creates a new version,
 // which replaces the versions of earlier attempts.
 
-import { coordinatorSilentMs, type Put } from '../../core/protocol/write.js'
+import type { Put } from '../../core/protocol/write.js'
 import { attemptsBefore, coversRetry, isFirstAttempt, isSamePut } from '../../core/versions/attempts.js'
 import { latestOf } from '../../core/versions/merge.js'
 import type { Context, Sibling, StoredObject, Timestamp } from '../../core/versions/object.js'
-import { contextOf } from '../../core/versions/read.js'
+import { contextOf, liveSiblings } from '../../core/versions/read.js'
 import { timestampMillis } from '../../core/versions/timestamp.js'
 import { join } from '../../core/versions/vector.js'
 import { contextAfter } from '../../core/versions/write.js'
@@ -50,13 +50,41 @@ export function withEarlier({ context, attempt }: Put, time: number): Context | 
  */
 export function originalTimestamp({ attempt, conflicts }: Put, turn: VnodeTurn): Timestamp | undefined {
   if (attempt === undefined || conflicts === 'siblings') return undefined
-  const { begunAt, number, stamp } = attempt
-  return isFirstAttempt(number) && turn.now < begunAt + coordinatorSilentMs ? undefined : stamp
+  const { aloneUntil, number, stamp } = attempt
+  return isFirstAttempt(number) && turn.now < aloneUntil ? undefined : stamp
 }
 
-/** Whether the stored value was written after this put started. The later of these concurrent writes wins. */
+/** Whether the stored value was written by another attempt, or by a concurrent write that wins. */
 function isOvertaken(message: Put, latest: Sibling, turn: VnodeTurn): boolean {
   const stamp = originalTimestamp(message, turn)
+  if (latest.stamp === stamp && isSameValue(message, latest)) return true
   // A timestamp in the future means that the clock moved backwards, not that the write is later.
   return stamp !== undefined && latest.stamp > stamp && timestampMillis(latest.stamp) <= turn.wall
+}
+
+function isSameValue({ change, value, expires }: Put, stored: Sibling): boolean {
+  if (change === 'delete' || stored.deleted) return change === 'delete' && stored.deleted
+  return expires === stored.expires && Buffer.compare(value, stored.value) === 0
+}
+
+/**
+ * Returns the put to queue again if this first attempt may have been hedged. After a pause, the version of
+ * the second coordinator is probably in the inbox too, and once that is stored, this attempt writes nothing.
+ */
+export function requeuedIfLate(message: Put, turn: VnodeTurn): Put | undefined {
+  const { attempt } = message
+  if (attempt === undefined || attempt.aloneUntil === 0 || turn.now < attempt.aloneUntil) return undefined
+  return isFirstAttempt(attempt.number) ? { ...message, attempt: { ...attempt, aloneUntil: 0 } } : undefined
+}
+
+/** Whether the key had a value before this put, which another attempt may have applied here already. */
+export function existedBefore(message: Put, local: StoredObject, turn: VnodeTurn): boolean {
+  const { attempt, conflicts, hash } = message
+  const isOwn = ({ dot }: Sibling) =>
+    attempt !== undefined && dot.attempt !== undefined && isSamePut(dot.attempt, attempt.number)
+  const latest = latestOf(local)
+  const isOvertakenHere = conflicts === 'last-write-wins' && isOvertaken(message, latest, turn)
+  const applied = isOvertakenHere ? latest : local.siblings.find(isOwn)
+  const noted = applied && turn.replaced.existedBefore(hash, applied.stamp)
+  return noted ?? liveSiblings(local, turn.wall).some((sibling) => !isOwn(sibling))
 }

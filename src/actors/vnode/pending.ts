@@ -31,6 +31,9 @@ export interface PendingPut {
   readonly asked: Asked[]
   /** A bitmask of the slots whose nodes must write through to the log. */
   writers: number
+  readonly begunAt: Millis
+  /** Whether the put may still go around a stalled log (stalled-logs.ts). */
+  mayHedge: boolean
   /** A bitmask of the slots whose fallbacks were told that the put needs the hint for its quorum. */
   hintsRetried: number
   /** The slots of an exact put whose hints are stored only once its outcome is known. */

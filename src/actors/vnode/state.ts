@@ -42,8 +42,8 @@ export interface VnodeState extends ActorState<'vnode'> {
   /** Set while this replica fetches its missing writes from its peers (catch-up.ts). */
   catchingUp: PeerWalk | undefined
   readonly pending: NumberMap<Pending>
-  /** Whether the timer that expires overdue puts is set. */
-  sweepsPuts: boolean
+  /** When the timer that expires overdue puts fires, or Infinity if it is not set. */
+  putSweepDue: Millis
   /** Whether the timer that drops unanswered relayed requests is set. */
   sweepsRelayed: boolean
   /** The running sync, and the syncs queued behind it. */

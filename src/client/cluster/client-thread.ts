@@ -224,7 +224,10 @@ export class ClientThread {
   private dispatch(envelope: Envelope): void {
     this.transport.endIdle()
     if (envelope.to.node === this.options.thread) this.dispatcher.receive(envelope)
-    else this.dispatcher.send(envelope)
+    else {
+      if (envelope.message.type === 'put') this.gateways.sent(envelope.to.node, now())
+      this.dispatcher.send(envelope)
+    }
     // A response can arrive before the event loop has turned, so a chain of requests needs the budget too.
     if (pace.isSpent()) this.loop.wake()
     else this.loop.wakeNow()

@@ -25,8 +25,12 @@ export function isFirstAttempt(attempt: Incarnation): boolean {
   return attempt % attemptsPerPut === 0
 }
 
+export function firstAttemptOf(attempt: Incarnation): Incarnation {
+  return attempt - (attempt % attemptsPerPut)
+}
+
 export function isSamePut(a: Incarnation, b: Incarnation): boolean {
-  return a - (a % attemptsPerPut) === b - (b % attemptsPerPut)
+  return firstAttemptOf(a) === firstAttemptOf(b)
 }
 
 /** Returns clock entries for all attempts at the same put before `end`. */

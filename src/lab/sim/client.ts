@@ -200,7 +200,10 @@ export class SimClient {
 
   private sendToGateway(envelope: Envelope): void {
     if (envelope.to.node === supervisorThread) this.deliver(envelope)
-    else this.sendTo(envelope)
+    else {
+      if (envelope.message.type === 'put') this.gateways.sent(envelope.to.node, this.now())
+      this.sendTo(envelope)
+    }
   }
 
   private hurry(put: Envelope): void {

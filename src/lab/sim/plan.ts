@@ -218,6 +218,7 @@ export function planOf(seed: number, options: PlanOptions = {}): SimPlan {
   const faults = drawFaults(plan, kinds, bursts, 4 + randomBelow(random, 20))
   if (options.kinds === undefined && options.style !== 'application') faults.push(...drawClears(plan, bursts))
   if (plan.triggers) faults.push(...drawTriggered(plan, options.kinds ?? [...kinds, 'evict'], bursts))
+  if (options.kinds?.includes('pause') ?? seed % 3 === 0) faults.push(...drawShortPauses(plan, bursts))
   const count = 150 + randomBelow(random, 200)
   const operations =
     options.style === 'exact' ? [] : drawOperations(plan, { bursts, strict, served, bold }, count, options)
@@ -315,6 +316,22 @@ function drawClears({ seed }: Drawn, bursts: readonly Millis[]): SimFault[] {
     node: 1,
     other: 0,
     ms: 0,
+    amount: 0,
+  }))
+}
+
+const firstShortPause = 5_000
+
+/** Pauses that end before any failure detector notices them, so that only hedges go around the node. */
+function drawShortPauses({ seed, nodes }: Drawn, bursts: readonly Millis[]): SimFault[] {
+  const random = seededRandom(seed, 12)
+  return bursts.map((burst, at) => ({
+    index: firstShortPause + at,
+    at: burst + random() * random() * 50,
+    kind: 'pause',
+    node: 1 + randomBelow(random, nodes),
+    other: 0,
+    ms: 30 + random() * 260,
     amount: 0,
   }))
 }

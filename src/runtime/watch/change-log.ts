@@ -16,6 +16,7 @@ import { latestTimestamp, modeOf } from '../../core/versions/encoded-object.js'
 import { endOf } from '../../core/versions/lifetime.js'
 import { timestampMillis } from '../../core/versions/timestamp.js'
 import { gone } from '../key-stats/partition-stats.js'
+import { signWrite } from './write-signature.js'
 
 /** The buffer size that an idle client retains. */
 const idleBytes = 1024
@@ -101,7 +102,7 @@ export class ChangeLog {
       for (const match of copies) if (this.isWanted(match, own)) writeCopy(match.watcher.writer, own, stamp)
     const matches = isOld ? [...events, ...copies] : events
     if (matches.length === 0) return
-    signAt(object, 0, object.length, hash, this.signature)
+    signWrite(object, hash, this.signature)
     this.note(matches, {
       kind: endOf(object, 0, object.length, gone) === gone ? 'delete' : 'put',
       key: own,

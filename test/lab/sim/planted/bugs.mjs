@@ -18,6 +18,7 @@ import { clearBugs } from './clears.mjs'
 import { countBugs } from './counts.mjs'
 import { decidingBugs } from './deciding.mjs'
 import { placeBugs } from './handoff.mjs'
+import { hedgingBugs } from './hedging.mjs'
 import { listBugs } from './lists.mjs'
 import { mergingBugs } from './merging.mjs'
 import { readBugs } from './reads.mjs'
@@ -38,6 +39,7 @@ export const bugs = [
   ...decidingBugs,
   ...typeBugs,
   ...mergingBugs,
+  ...hedgingBugs,
 ]
 
 /** The original and the current implementation at each patched location, by file and name. */
