@@ -48,9 +48,9 @@ test.each([0, 2, 20, 60])('four gateways share one log if an fsync takes %i ms',
 })
 
 test.each([
-  { nodes: 3, dw: 1, syncMs: 0, waitingMax: 4 },
-  { nodes: 3, dw: 2, syncMs: 0, waitingMax: 4 },
-  { nodes: 8, dw: 1, syncMs: 0, waitingMax: 4 },
+  { nodes: 3, dw: 1, syncMs: 0, waitingMax: 0 },
+  { nodes: 3, dw: 2, syncMs: 0, waitingMax: 0 },
+  { nodes: 8, dw: 1, syncMs: 0, waitingMax: 0 },
   { nodes: 3, dw: 1, syncMs: 20, waitingMax: 20 },
 ])(
   'at most $waitingMax of 600 puts wait for a stalled log ($nodes nodes, dw $dw, $syncMs ms per fsync)',
@@ -62,8 +62,8 @@ test.each([
     const puts = putFor(stallMs, dw)
     world.pass(500)
     expect(new Set(puts.map(({ request }) => request.response?.type))).toEqual(new Set(['put-answered']))
-    const waiting = puts.filter(({ sentAt, request }) => (request.respondedAt as number) - sentAt > 100)
-    expect(waiting.length).toBeGreaterThan(0)
-    expect(waiting.length).toBeLessThanOrEqual(waitingMax)
+    const slowerThan = (ms: number) => puts.filter(({ sentAt, request }) => request.respondedAt - sentAt > ms)
+    expect(slowerThan(15 + 2 * syncMs).length).toBeGreaterThan(0)
+    expect(slowerThan(100).length).toBeLessThanOrEqual(waitingMax)
   },
 )
