@@ -132,6 +132,8 @@ function addProperties(owner: object, keys: readonly (string | symbol)[], walk: 
   const names = keys.map((key) => (typeof key === 'string' ? key : refuse(walk, 'has a symbol as a key')))
   for (const name of names.sort()) {
     const { value, get, set, enumerable } = descriptorOf(owner, name)
+    // Some objects name their class themselves, as dates do under fake timers.
+    if (name === 'constructor' && typeof value === 'function' && owner instanceof value) continue
     if (get ?? set) refuse(walk, `has the accessor ${pathText([name])}, which may have private state`)
     walk.extras.push([depth, enumerable, partOf(value, name, walk), ...walk.path, name])
   }

@@ -41,16 +41,22 @@ function randomText(): string {
   return randomBytes(identityBytes).toString('base64')
 }
 
-/** Returns the source code of a class and its methods, and its primitive static fields, such as its name. */
+/** Returns the source code of a class and its methods, and its constants, such as its name. */
 function definitionOf(prototype: object): unknown {
   const sources = Reflect.ownKeys(prototype).map((key) => [String(key), sourceOf(prototype, key)])
   const owner: object = Object(Object.getOwnPropertyDescriptor(prototype, 'constructor')?.value)
+  const updated = new Set(sources.join().match(updatedField))
   const statics = Reflect.ownKeys(owner).map((key) => {
     const { value } = descriptorOf(owner, key)
-    return [String(key), typeof value, Object(value) === value ? '' : String(value)]
+    const isConstant = Object(value) !== value && !updated.has(String(key))
+    return [String(key), typeof value, isConstant ? String(value) : '']
   })
   return [sources, statics]
 }
+
+/** Matches a field that is computed from itself: `x` in `A.x++`, `++A.x`, `A.x += 1` or `A.x = (A.x + 1) % n`. */
+const updatedField =
+  /(?<=\.)([\w$]+)(?=\s*(\+\+|--|[+-]=|=[\s(]*[\w$]+\.\1\s*[+-]))|(?<=(\+\+|--)[\w$]+\.)[\w$]+/g
 
 /** Returns the source code of a method or an accessor, or undefined if the property holds data. */
 export function sourceOf(prototype: object, key: string | symbol): string | undefined {
