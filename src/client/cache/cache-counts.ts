@@ -49,3 +49,6 @@ export class CacheCounts {
     return Object.fromEntries(totals)
   }
 }
+
+/** For the entries that a cache loads for itself. */
+export const noCounts: Pick<CacheCounts, 'count'> = { count() {} }

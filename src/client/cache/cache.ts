@@ -33,8 +33,9 @@ import { BatchCall } from './batch-call.js'
 import { cachedFunction } from './cached-function.js'
 import { type CacheContext, stateOf } from './context.js'
 import { CacheEntry, headBytes, kinds } from './entry.js'
-import { freshValue, get, notFresh, peek } from './hits.js'
-import { hasLoadedDataTags } from './internal-tags.js'
+import { getMany } from './get-many.js'
+import { freshValue, get, has, notFresh, peek } from './hits.js'
+import { InstanceTokens } from './instance-tokens.js'
 import { isPrefix, loaderKeyOf, type StoredKey, tagName, tagNames } from './key-space.js'
 import { withCacheKey } from './loader-error.js'
 import { Misses } from './misses.js'
@@ -119,6 +120,22 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
     } catch (error) {
       return pace.reject(error)
     }
+  }
+
+  getMany(keys: readonly KeyInput[]): Promise<(T | undefined)[]> {
+    const run = async () => {
+      checkBatch(keys)
+      const stored = Array.from(keys, (key) => this.context.keys.storedKey(key))
+      // An invalid key is refused here, before anything is read.
+      for (const key of stored) keyText(key)
+      return getMany(this, this.core, stored)
+    }
+    return pace.follow(traced('cache', this, 'getMany', run, keys))
+  }
+
+  has(key: KeyInput): Promise<boolean> {
+    const run = async () => has(this.context, this.context.keys.storedKey(key))
+    return pace.follow(traced('cache', this, 'has', run, key))
   }
 
   getOrSet(key: KeyInput, load: Loader<T>, options: CacheGetOptions = noOptions): Promise<T> {
@@ -316,21 +333,6 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
     return pace.follow(traced('cache', this, 'clear', run))
   }
 
-  /** Removes the results that a memoized function has for class instances with equal data. */
-  invalidateDataTag(tag: string): Promise<void> {
-    return this.change(async (context) => {
-      const { settings, tables, slotsOf } = context
-      const tier = context.tier()
-      // Tags share slots, so the invalidation is skipped if no such result can exist.
-      if (tier === undefined && settings.keep === 'process' && settings.home !== 'all') {
-        await tables.sync()
-        if (!hasLoadedDataTags(context)) return
-      }
-      const reached = tier?.canInvalidate === false ? { ...context, tier: () => undefined } : context
-      await this.invalidateSlots(reached, slotsOf([tag]), 'gone', [tag])
-    })
-  }
-
   /**
    * Invalidates the slots in the tier and, even if the tier fails, here. `names` are the tag names, or
    * undefined for all entries.
@@ -391,7 +393,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
     run: (...args: A) => R | Promise<R>,
     options: CachedOptions<A>,
   ): CachedFunction<A, R> {
-    return cachedFunction<T, A, R>(this, run, options)
+    return cachedFunction<T, A, R>(this, new InstanceTokens(this, this.core), run, options)
   }
 
   stats(): CacheStats {

@@ -2,14 +2,16 @@
 // derived bypass the cache.
 //
 // Invariant: a lookup distinguishes the classes of the arguments, whereas `delete` removes the results for
-// all arguments with equal data. Plain data keeps the key of earlier releases, so their deletes reach it.
+// all arguments with equal data (instance-tokens.ts). Plain data keeps the key of earlier releases, so their
+// deletes reach it.
 
 import { RingspunError } from '../../base/errors.js'
 import { describe } from '../arguments/keys.js'
 import { pace } from '../requests/pace.js'
 import type { Cache, CachedFunction, CachedOptions } from './api.js'
 import { type ArgumentKey, keyOfArguments } from './argument-key.js'
-import { dataTag, type InternalOptions, internalTag } from './internal-tags.js'
+import { type InstanceTokens, tokenKeyOf } from './instance-tokens.js'
+import { type InternalOptions, internalTag } from './internal-tags.js'
 import { plainTag } from './key-space.js'
 import { checkCachedOptions } from './options.js'
 import type { LoadContext } from './outcome.js'
@@ -17,11 +19,11 @@ import type { LoadContext } from './outcome.js'
 interface MemoizingCache<T> extends Pick<Cache<T>, 'delete'> {
   readonly context: LoadContext<T>
   getOrSet(key: string, load: () => T | Promise<T>, options: InternalOptions): Promise<T>
-  invalidateDataTag(tag: string): Promise<void>
 }
 
 export function cachedFunction<T, A extends readonly unknown[], R extends T>(
   cache: MemoizingCache<T>,
+  tokens: InstanceTokens<T>,
   run: (...args: A) => R | Promise<R>,
   options: CachedOptions<A>,
 ): CachedFunction<A, R> {
@@ -42,21 +44,24 @@ export function cachedFunction<T, A extends readonly unknown[], R extends T>(
     }
   }
   const keyOf = (data: string | number | bigint): string => `${name}(${data})`
+  const resultKeyOf = ({ data, classes }: ArgumentKey, token: string) => `${keyOf(data)}#${classes}@${token}`
   // A tier without `invalidate` may not store tags, so even plain data needs a key that 0.4.0 never writes.
-  const entryKeyOf = ({ data, classes }: ArgumentKey): string =>
-    classes === '' && !hasTaglessTier() ? keyOf(data) : `${keyOf(data)}#${classes}`
   const hasTaglessTier = (): boolean => cache.context.ownTier()?.canInvalidate === false
-  const tagOf = ({ data }: ArgumentKey): string => dataTag(cache.context.keys.prefix + keyOf(data))
-  const optionsOf = (derived: ArgumentKey): InternalOptions => {
-    if (derived.classes !== '') return { ...others, [internalTag]: tagOf(derived) }
-    return hasTaglessTier() ? others : plainOptions
-  }
+  const bypass = (load: () => R | Promise<R>) => cache.getOrSet(name, load, { ...others, mode: 'bypass' })
   const lookUp = (args: A): Promise<T> => {
     const load = () => run(...args)
     if (key !== undefined) return cache.getOrSet(keyOf(checkedKey(key(...args))), load, others)
     const derived = derive(args)
-    if (derived === undefined) return cache.getOrSet(name, load, { ...others, mode: 'bypass' })
-    return cache.getOrSet(entryKeyOf(derived), load, optionsOf(derived))
+    if (derived === undefined || others.mode === 'bypass') return bypass(load)
+    const { data, classes } = derived
+    if (classes !== '') {
+      return tokens.use(keyOf(data), others, (token) =>
+        token === undefined ? bypass(load) : cache.getOrSet(resultKeyOf(derived, token), load, others),
+      )
+    }
+    return hasTaglessTier()
+      ? cache.getOrSet(`${keyOf(data)}#`, load, others)
+      : cache.getOrSet(keyOf(data), load, plainOptions)
   }
   const find = (...args: A): Promise<R> => {
     try {
@@ -69,11 +74,20 @@ export function cachedFunction<T, A extends readonly unknown[], R extends T>(
     if (key !== undefined) return cache.delete(keyOf(checkedKey(key(...args))))
     const derived = derive(args)
     if (derived === undefined) return false
-    // Processes of versions 0.4.0 and 0.3.0 may share the cache.
-    const earlier = [derived, derive(args, true) ?? derived].map(({ data }) => keyOf(data))
-    const keys = new Set([entryKeyOf(derived), entryKeyOf({ ...derived, classes: '' }), ...earlier])
+    const { data, classes } = derived
+    const dataKey = keyOf(data)
+    const keys = new Set([dataKey])
+    // Processes of versions 0.5.0 and 0.3.0 may share the cache, and have keys of their own for instances.
+    if (classes !== '') keys.add(`${dataKey}#${classes}`)
+    if (args.some((argument) => typeof argument === 'object'))
+      keys.add(keyOf(derive(args, true)?.data ?? data))
+    if (hasTaglessTier()) keys.add(`${dataKey}#`)
+    // The result is unreachable without its token. Deleting it frees its memory, and reveals that it existed.
+    const own =
+      classes === '' ? false : tokens.withKnown(dataKey, (token) => cache.delete(resultKeyOf(derived, token)))
     const removals = [...keys].map((each) => cache.delete(each))
-    return (await Promise.all([...removals, cache.invalidateDataTag(tagOf(derived))])).includes(true)
+    const [, ...existed] = await Promise.all([cache.delete(tokenKeyOf(dataKey)), own, ...removals])
+    return existed.includes(true)
   }
   return Object.assign(find, {
     delete: (...args: A) => pace.follow(remove(args)),

@@ -101,6 +101,20 @@ async function getRemotely<T>(
   }
 }
 
+/** Resolves to whether `get` would return a value. It does not count as a read, and decodes no local value. */
+export async function has<T>(context: CacheContext<T>, stored: KeyInput): Promise<boolean> {
+  const { entries, tables } = context
+  tables.calls.enter()
+  try {
+    const entry = entries.find(stored) ?? (await entries.read(stored))
+    if (isUsable(stateOf(context, entry, cacheWall()))) return true
+    const tier = context.ownTier()
+    return tier !== undefined && (await getFromTier(context, tier, stored)) !== undefined
+  } finally {
+    tables.calls.exit()
+  }
+}
+
 /** Returns the value with its state and age. It never asks the nodes, and does not count as a read. */
 export function peek<T>(context: CacheContext<T>, stored: KeyInput): Hit<T> | undefined {
   const { decoded, entries, scopeSlots } = context

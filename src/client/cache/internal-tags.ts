@@ -10,7 +10,6 @@ import type { CacheGetOptions } from './api.js'
 import type { CacheEntry } from './entry.js'
 import { plainTag } from './key-space.js'
 import type { LoadContext } from './outcome.js'
-import type { TierLink } from './tier-link.js'
 
 export const internalTag: unique symbol = Symbol('internal tag')
 
@@ -18,10 +17,13 @@ export interface InternalOptions extends CacheGetOptions {
   readonly [internalTag]?: string
 }
 
-/** No entry has this tag. Its slot is a flag, raised once the cache has loaded an entry with a data tag. */
+/** No entry has this tag. Unless its slot has been raised, version 0.5.0 invalidates no data tag. */
 const flagTag = '@ringspun:instances'
 
-/** Returns the tag of the results for all class instances that have the data of this stored key. */
+/**
+ * Returns the tag of the token (instance-tokens.ts) for the data of this stored key. Only version 0.5.0
+ * invalidates it, which is how its `delete` reaches the results for class instances.
+ */
 export function dataTag(key: string): string {
   return `@ringspun:data:${Buffer.from(key).toString('base64url')}`
 }
@@ -38,7 +40,7 @@ export function needsPlainTag(options: InternalOptions): boolean {
   return options[internalTag] === plainTag
 }
 
-function hasDataTag(options: InternalOptions): boolean {
+export function isTokenLoad(options: InternalOptions): boolean {
   return options[internalTag] !== undefined && !needsPlainTag(options)
 }
 
@@ -47,19 +49,9 @@ export function entryFor(options: InternalOptions, entry: CacheEntry | undefined
   return needsPlainTag(options) && entry?.hasSlot(inertSlot) === false ? undefined : entry
 }
 
-/** Returns this thread's tier, unless that tier would be unable to remove the result of this call. */
-export function tierFor<T>(options: InternalOptions, context: LoadContext<T>): TierLink<T> | undefined {
-  const tier = context.ownTier()
-  return hasDataTag(options) && tier?.canInvalidate === false ? undefined : tier
-}
-
 /** Must be called before a load takes its lease, so that a concurrent `delete` invalidates the data tag. */
-export function announceDataTag<T>(options: InternalOptions, context: LoadContext<T>): void {
-  if (hasDataTag(options) && !hasLoadedDataTags(context))
-    context.tables.invalidations.raise(context.slotsOf([flagTag]), 'stale', cacheWall())
-}
-
-/** If false, no thread has loaded an entry with a data tag into the memory of these nodes. */
-export function hasLoadedDataTags<T>({ name, tables }: LoadContext<T>): boolean {
-  return tables.invalidations.isVoid(slotOfTag(name, flagTag), 0)
+export function announceDataTag<T>(options: InternalOptions, { name, tables }: LoadContext<T>): void {
+  if (!isTokenLoad(options)) return
+  const slot = slotOfTag(name, flagTag)
+  if (!tables.invalidations.isVoid(slot, 0)) tables.invalidations.raise([slot], 'stale', cacheWall())
 }

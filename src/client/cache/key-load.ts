@@ -21,7 +21,7 @@ import { storeWaitMsMax } from './batch-stores.js'
 import type { LoadInFlight } from './calls.js'
 import { holder } from './circuit-breaker.js'
 import { type CacheEntry, isInFuture } from './entry.js'
-import { announceDataTag, entryFor, internalTagsOf, needsPlainTag, tierFor } from './internal-tags.js'
+import { announceDataTag, entryFor, internalTagsOf, isTokenLoad, needsPlainTag } from './internal-tags.js'
 import { type StoredKey, tagNames } from './key-space.js'
 import { backgroundStallMs, foregroundStallMs, outwaitLease, startHeartbeat } from './lease-heartbeat.js'
 import type { LoadBatch, SuspendedLoad } from './load-batch.js'
@@ -320,7 +320,7 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
     const { context, batch, claim } = this
     this.throwIfCancelled()
     const attempt = { history, startNumber: context.tables.invalidations.last }
-    const tier = this.request.options.mode === 'bypass' ? undefined : tierFor(this.request.options, context)
+    const tier = this.request.options.mode === 'bypass' ? undefined : context.ownTier()
     if (batch === undefined || tier !== undefined) {
       const loaded = await this.runLoader(attempt, tier)
       if (batch === undefined || 'error' in loaded || loaded.isFromTier) return this.complete(attempt, loaded)
@@ -354,6 +354,8 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
       // Even a forced load reads the tier, which must know which value the loaded one replaces.
       const known = await tier?.read(text, load.signal, claim.lease, startNumber).found
       const kept = keptFrom(known, history.tierNewerThan)
+      // A token is renewed by storing it again, unless the tier no longer has it.
+      if (kept === undefined && isTokenLoad(options) && keptFrom(known, 0) !== undefined) return known?.value
       if (kept === undefined || (needsPlainTag(options) && !known?.hasPlainTag)) return fromLoader(load)
       run.kept = kept
       run.isFromTier = true
@@ -381,7 +383,7 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
     const { context, request, claim } = this
     this.phase = { name: 'storing', claim, dueAt: now() + context.settings.timeout }
     const outcome = this.toOutcome(attempt, loaded)
-    if (!loaded.isFromTier) {
+    if (!loaded.isFromTier && !isTokenLoad(request.options)) {
       const failure = outcome.type === 'failed' ? outcome : undefined
       context.counts.countLoad(loaded.ms, failure)
       loadEnded(context.name, request.loaderKey, loaded.ms, failure?.error)

@@ -6,7 +6,7 @@ import { pace } from '../requests/pace.js'
 import { type EncodedValue, encodeTransient } from '../values/codec.js'
 import type { CacheGetOptions, KeepOptions } from './api.js'
 import { CacheEntry, headBytes, kinds, zeroTimes } from './entry.js'
-import { internalTagsOf, tierFor } from './internal-tags.js'
+import { internalTagsOf } from './internal-tags.js'
 import { tagNames } from './key-space.js'
 import { loaderEmpty, withCacheKey, withCacheRemedy } from './loader-error.js'
 import { checkTags } from './options.js'
@@ -66,7 +66,7 @@ export function successOf<T>(
   if (encoded === undefined) return { type: 'value', value, entry }
   pace.charge(entry.end)
   // A tier needs the names of all tags, and inherited tags are known only by their slots.
-  if (tierFor(options, context) === undefined || loaded.isFromTier || unnamed.length > 0)
+  if (context.ownTier() === undefined || loaded.isFromTier || unnamed.length > 0)
     return { type: 'entry', entry }
   const stable = loaded.snapshot === undefined ? value : (entry.value as T)
   return { type: 'entry', entry, forTier: tierWrite(stable, head, [...tags, ...prefixes], true) }

@@ -198,6 +198,6 @@ test.each([true, false])(
     const id = new AccountId('a')
     expect([await here('a'), await there('a'), await here(id), await here(id)]).toEqual([1, 1, 2, 2])
     expect(await here.delete('a')).toBe(true)
-    expect([await here(id), await there(id)]).toEqual([3, hasTags ? 3 : 4])
+    expect([await here(id), await there(id)]).toEqual([3, 3])
   },
 )

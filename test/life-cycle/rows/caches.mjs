@@ -8,6 +8,15 @@ const stored = ({ cache, key }) => entryOf(cache(), key)
 const optionsOf = ({ waits: { signal } }) => ({ signal })
 const doubleOf = ({ cache, key }) => cache().cached((number) => 2 * number, { name: key })
 
+class Amount {
+  constructor(number) {
+    this.number = number
+  }
+  valueOf() {
+    return this.number
+  }
+}
+
 /**
  * A cache reports a miss if its node does not respond within two seconds, and then skips that node until it
  * responds again. Only such a read is repeated, for up to a minute.
@@ -59,6 +68,25 @@ export const cacheRows = {
     covers: ['Cluster.cache', 'Cache.get'],
     call: checkHit,
   },
+  'cache.getMany': {
+    ...hit,
+    covers: ['Cache.getMany'],
+    async call(cell) {
+      const [value, missing] = await cell.cache().getMany([cell.key, `${cell.key}-missing`])
+      equal(missing, undefined)
+      return value === undefined ? checkHit(cell) : equal(value, 'old')
+    },
+  },
+  'cache.has': {
+    ...hit,
+    covers: ['Cache.has'],
+    async call(cell) {
+      const keys = [cell.key, `${cell.key}-missing`]
+      const [isFound, isMissingFound] = await Promise.all(keys.map((key) => cell.cache().has(key)))
+      equal(isMissingFound, false)
+      if (!isFound) await checkHit(cell)
+    },
+  },
   'cache.peek': {
     ...hit,
     covers: ['Cache.peek'],
@@ -103,6 +131,11 @@ export const cacheRows = {
     isRead: true,
     accepts: [],
     call: async (cell) => equal(await doubleOf(cell)(21), 42),
+  },
+  'cached function of a class instance': {
+    isRead: true,
+    accepts: [],
+    call: async (cell) => equal(await doubleOf(cell)(new Amount(21)), 42),
   },
   'delete of a cached function': {
     ...change,
