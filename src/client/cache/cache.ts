@@ -277,30 +277,37 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
   }
 
   delete(key: KeyInput): Promise<boolean> {
-    const run = async () => {
-      const own = this.context.keys.storedKey(key)
-      return this.change(async (context) => {
-        const tier = context.tier()
-        const identified = context.keys.identify(own)
-        if (tier !== undefined) {
-          await context.tables.leases.forbidStoring(identified.leaseKey)
-          try {
-            await tier.remove(identified.text)
-          } catch (error) {
-            await this.removeCopy(context, identified)
-            throw error
-          }
+    return pace.follow(traced('cache', this, 'delete', this.remove, key))
+  }
+
+  /** `isToken` is true for a key that only loads write (instance-tokens.ts), and that is usually missing. */
+  async remove(key: KeyInput, isToken = false): Promise<boolean> {
+    const own = this.context.keys.storedKey(key)
+    return this.change(async (context) => {
+      const tier = context.tier()
+      const identified = context.keys.identify(own)
+      if (tier !== undefined) {
+        await context.tables.leases.forbidStoring(identified.leaseKey)
+        try {
+          await tier.remove(identified.text)
+        } catch (error) {
+          await this.removeCopy(context, identified, isToken)
+          throw error
         }
-        return this.removeCopy(context, identified)
-      })
-    }
-    return pace.follow(traced('cache', this, 'delete', run, key))
+      }
+      return this.removeCopy(context, identified, isToken)
+    })
   }
 
   /** Removes a key everywhere but in the tier, and revokes its load. Returns whether it had an entry. */
-  private async removeCopy(context: CacheContext<T>, { key, text, leaseKey }: StoredKey): Promise<boolean> {
+  private async removeCopy(
+    context: CacheContext<T>,
+    { key, text, leaseKey }: StoredKey,
+    isToken = false,
+  ): Promise<boolean> {
     const { entries, tables } = context
     await tables.leases.forbidStoring(leaseKey)
+    if (isToken && entries.isKnownMissing(key)) return this.onAllHosts(text, false)
     const [existed] = await this.onAllHosts(
       text,
       Promise.all([entries.remove(key), entries.removeOutcome(text)]),

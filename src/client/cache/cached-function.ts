@@ -19,6 +19,7 @@ import type { LoadContext } from './outcome.js'
 interface MemoizingCache<T> extends Pick<Cache<T>, 'delete'> {
   readonly context: LoadContext<T>
   getOrSet(key: string, load: () => T | Promise<T>, options: InternalOptions): Promise<T>
+  remove(key: string, isToken: boolean): Promise<boolean>
 }
 
 export function cachedFunction<T, A extends readonly unknown[], R extends T>(
@@ -86,7 +87,7 @@ export function cachedFunction<T, A extends readonly unknown[], R extends T>(
     const own =
       classes === '' ? false : tokens.withKnown(dataKey, (token) => cache.delete(resultKeyOf(derived, token)))
     const removals = [...keys].map((each) => cache.delete(each))
-    const [, ...existed] = await Promise.all([cache.delete(tokenKeyOf(dataKey)), own, ...removals])
+    const [, ...existed] = await Promise.all([cache.remove(tokenKeyOf(dataKey), true), own, ...removals])
     return existed.includes(true)
   }
   return Object.assign(find, {
