@@ -54,7 +54,7 @@ function definitionOf(prototype: object): unknown {
   return [sources, statics]
 }
 
-/** Matches a field that is computed from itself: `x` in `A.x++`, `++A.x`, `A.x += 1` or `A.x = (A.x + 1) % n`. */
+/** Matches a field that is counted: `x` in `A.x++`, `++A.x`, `A.x += 1` or `A.x = (A.x + 1) % n`. */
 const updatedField =
   /(?<=\.)([\w$]+)(?=\s*(\+\+|--|[+-]=|=[\s(]*[\w$]+\.\1\s*[+-]))|(?<=(\+\+|--)[\w$]+\.)[\w$]+/g
 

@@ -101,7 +101,7 @@ async function getRemotely<T>(
   }
 }
 
-/** Resolves to whether `get` would return a value. It does not count as a read, and decodes no local value. */
+/** Resolves to whether `get` would return a value. It counts no read, and decodes no local value. */
 export async function has<T>(context: CacheContext<T>, stored: KeyInput): Promise<boolean> {
   const { entries, tables } = context
   tables.calls.enter()

@@ -100,7 +100,7 @@ export class InstanceTokens<T> {
     return settings.codec === 'bytes' ? Buffer.from(token) : token
   }
 
-  /** Calls `use` with the token that the nodes have for this data. Resolves to undefined if they have none. */
+  /** Calls `use` with the token that the nodes have for this data, if they have one. */
   async withKnown<R>(dataKey: string, use: (token: string) => Promise<R>): Promise<R | undefined> {
     const { context } = this.cache
     this.core.current.requests.check(undefined)
