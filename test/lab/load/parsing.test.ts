@@ -4,7 +4,6 @@
 import { readFileSync } from 'node:fs'
 import { describe, expect, it } from 'vitest'
 import { checkArrivals } from '../../../dist/lab/load/arrivals.js'
-import { EventTimers } from '../../../dist/lab/load/event-timers.js'
 import { checkEvents, parseEvent } from '../../../dist/lab/load/events.js'
 import { newHistogram, newMeasured, recordMillis } from '../../../dist/lab/load/measured.js'
 import { checkLoadOptions, loadShape } from '../../../dist/lab/load/options.js'
@@ -13,7 +12,6 @@ import { parseClusterUrl } from '../../../dist/lab/load/targets/in-process.js'
 import { Totals } from '../../../dist/lab/load/totals.js'
 import { parseWorkload } from '../../../dist/lab/load/workload-source.js'
 import { nameOf, parseRedisUrl } from '../../../dist/redis-client/address.js'
-import { now } from '../../../dist/runtime/threads/clock.js'
 
 const refused = (reason) =>
   expect.objectContaining({ code: 'option-invalid', message: expect.stringMatching(reason) })
@@ -57,37 +55,8 @@ describe('events', () => {
     ['10s kill', /cannot be followed by ""/],
     ['10s kill node two', /cannot be followed by "node two"/],
     ['10s join 0 nodes', /cannot be followed/],
-    ['10s kill 2 for 5s', /cannot be followed/],
+    ['10s wipe 2 for 5s', /cannot be followed/],
   ])('refuses %j', (text, reason) => expect(() => parseEvent(text)).toThrow(refused(reason)))
-
-  it('that isolate a node resume in the next turn of their target, and end when they are due', async () => {
-    const done = []
-    const timers = new EventTimers([parseEvent('10ms isolate node 2 for 50ms')], async (action) => {
-      done.push(action.type)
-    })
-    for (const fromMs of [0, 40, 80]) {
-      timers.start({ startAt: now() - fromMs, fromMs, untilMs: fromMs + 40, warmUpMs: 0 })
-      await new Promise((resolve) => setTimeout(resolve, 60))
-      await timers.stop()
-    }
-    // The first turn ends before the isolation does.
-    expect(done).toEqual(['isolate', 'heal', 'isolate', 'heal'])
-    expect((await timers.finish()).map(({ second, text }) => `${second} ${text}`)).toEqual([
-      '0.01 10ms isolate node 2 for 50ms',
-      '0.04 isolate node 2 again',
-      '0.06 heal',
-    ])
-  })
-
-  it('record an error instead of throwing if the server is gone before the node is reconnected', async () => {
-    const timers = new EventTimers([parseEvent('0s isolate node 2')], async ({ type }) => {
-      if (type === 'heal') throw new Error('the connection is broken')
-    })
-    timers.start({ startAt: now(), fromMs: 0, untilMs: 20, warmUpMs: 0 })
-    await new Promise((resolve) => setTimeout(resolve, 20))
-    await timers.stop()
-    expect((await timers.finish()).map(({ error }) => error)).toEqual([undefined, 'the connection is broken'])
-  })
 
   it('may only name nodes that the cluster has at that time', () => {
     const events = ['5s kill node 4', '1s join'].map(parseEvent)

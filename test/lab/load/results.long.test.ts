@@ -133,5 +133,7 @@ test('the report warns if the generator is the bottleneck', async () => {
   // The target responds synchronously, and so few requests leave the loop no reason to yield.
   const report = await runLoad({ target: 'empty:', requests: 500 })
   expect(report.generator.isBottleneck).toBe(true)
-  expect(report.warnings).toEqual([expect.stringMatching(/the generator limited the result.*--threads/)])
+  // Steal time depends on the machine that runs the test.
+  const warnings = report.warnings.filter((warning) => !warning.includes('hypervisor'))
+  expect(warnings).toEqual([expect.stringMatching(/the generator limited the result.*--threads/)])
 })
