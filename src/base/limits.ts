@@ -106,7 +106,7 @@ export const limits = {
   reapAfterMsMax: 31_536_000_000 as Millis,
   /** Maximum number of tombstones and expired values that one node removes at the same time. */
   reapsMax: 524_288,
-  /** Longest stall that `cluster.faults` can inject. */
+  /** Longest stall or downtime that `cluster.faults` can inject. */
   stallMsMax: 600_000 as Millis,
   /** Highest allowed `ttl` of a bucket. */
   bucketTtlMsMax: 3_153_600_000_000 as Millis,

@@ -16,8 +16,14 @@ export class LocalFaults implements Faults {
     private readonly nodes: () => readonly NodeId[],
   ) {}
 
-  kill(node: NodeId): void {
-    this.machine.kill(this.check('node', node), new Error('it was killed by fault injection'))
+  /**
+   * With `ms`, the node stays down for that long, or until the cluster closes. Another call with `ms`
+   * replaces the remaining time. `Faults` omits it, because only the load generator and RS.FAULT use it.
+   */
+  kill(node: NodeId, ms?: Millis): void {
+    this.check('node', node)
+    if (ms !== undefined) this.machine.downtimes.start(node, checkInteger('ms', ms, 1, limits.stallMsMax))
+    this.machine.kill(node, new Error('it was killed by fault injection'))
   }
 
   async stall(node: NodeId, ms: Millis): Promise<void> {

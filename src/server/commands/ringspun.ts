@@ -6,6 +6,7 @@ import type { BucketProperties, WriteResult } from '../../client/api/api.js'
 import { isDatabaseBucket } from '../../client/arguments/keys.js'
 import { awaitPromotion } from '../../client/catalog/await-promotion.js'
 import { propertiesOf, setDatabase } from '../../client/catalog/databases.js'
+import type { LocalFaults } from '../../client/operator/faults.js'
 import { map, ok, type Reply } from '../resp/reply.js'
 import { integer, type Mutable, namedOptions, readOptions, word, writeOptions } from './arguments.js'
 import type { Arguments, Command, Session } from './command.js'
@@ -119,16 +120,18 @@ async function bucket(session: Session, args: Arguments): Promise<Reply> {
   ])
 }
 
-/** RS.FAULT KILL n | STALL n ms | WIPE n | ISOLATE n [from] | HEAL. */
+/** RS.FAULT KILL n [ms] | STALL n ms | WIPE n | ISOLATE n [from] | HEAL. */
 async function fault({ server }: Session, args: Arguments): Promise<Reply> {
   if (!server.settings.faults) {
     throw new CommandError('ERR RS.FAULT is refused: start the server with --faults to allow it')
   }
-  const { faults } = server.cluster
+  const faults = server.cluster.faults as LocalFaults
   const [what, node, more] = [word(args[1]), args[2], args[3]]
   const isShaped = args.length === (what === 'HEAL' ? 2 : what === 'STALL' ? 4 : 3)
   if (what === 'ISOLATE' && more !== undefined && args.length === 4) {
     faults.isolate(integer(node), integer(more))
+  } else if (what === 'KILL' && args.length === 4) {
+    faults.kill(integer(node), integer(more))
   } else if (!isShaped) {
     throw new CommandError(syntaxError)
   } else if (what === 'KILL') faults.kill(integer(node))

@@ -4,6 +4,7 @@
 
 import { expect, test } from 'vitest'
 import { now } from '../../../dist/runtime/threads/clock.js'
+import { temporary } from '../../cli/helpers.js'
 import { openCluster, stallUntil, statesSeen, until } from '../../runtime/threads/cluster-helpers.js'
 import { count, expectEqual, fill, healed, nodeOf } from './node-faults.js'
 
@@ -35,6 +36,29 @@ test('an in-memory cluster closes while a killed node is still exiting', async (
   const cluster = await openCluster()
   cluster.faults.kill(2)
   await cluster.close()
+})
+
+test('a node that is killed with a duration stays down until a later call shortens that duration', async () => {
+  const cluster = await openCluster({ nodes: 3 })
+  expect(() => cluster.faults.kill(2, 0)).toThrow(/ms must be an integer from 1 to 600,?000/)
+  cluster.faults.kill(2, 600_000)
+  // Node 3 exits later than node 2, so without the duration it would not be the first to return.
+  cluster.faults.kill(3, 300)
+  await until('node 3 is back', () => cluster.status().nodes[2]?.state === 'up')
+  await cluster.bucket('b').put('key', 1)
+  expect(cluster.status().nodes[1]).toMatchObject({ state: 'down', generation: 1 })
+  cluster.faults.kill(2, 1)
+  await until('node 2 is back', () => cluster.status().nodes[1]?.state === 'up')
+})
+
+test('a cluster closes cleanly while a killed node is kept down, and keeps its writes', async () => {
+  const dir = temporary()
+  const cluster = await openCluster({ nodes: 3, dir })
+  await cluster.bucket('b').put('key', 1, { w: 3, dw: 0 })
+  cluster.faults.kill(2, 600_000)
+  await cluster.close()
+  const reopened = await openCluster({ nodes: 3, dir })
+  expect((await reopened.bucket('b').get('key', { r: 3 })).value).toBe(1)
 })
 
 test('the log tells an injected crash from a real one', async () => {
