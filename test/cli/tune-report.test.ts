@@ -67,6 +67,21 @@ describe('the report', () => {
     expect(printed({ survive: 1 }, [check(2, 1)])).toMatch(/^A GUARANTEE IS BROKEN: .*n 3, r 2, w 2, dw 1/)
   })
 
+  it('starts by saying that the result is undecided if it rests on a few requests', () => {
+    const writes = { p50: 1, p99: 2, p999: 8, count: 1_278, p999Interval: [3, Number.POSITIVE_INFINITY] }
+    const text = printed({ survive: 1, p999Ms: 10 }, [], {
+      rows: matrix.rows.map((row) => ({ ...row, writes })),
+    })
+    expect(text).toMatch(/^UNDECIDED: /)
+    expect(text).toContain('- n 3, r 2, w 2, dw 1: 1,278 puts and 100,000 gets give a p99.9 of 3 ms or more')
+    expect(text).toContain('The best guess is 3 replicas.')
+  })
+
+  it('warns about steal time', () => {
+    const report = { matrix, choice: choose(matrix, { survive: 1 }), checks: [], stolenShare: 0.3 }
+    expect(renderReport(report, { survive: 1 }, disk).at(-1)).toMatch(/^The hypervisor withheld 30 %/)
+  })
+
   it('warns about a busy machine', () => {
     expect(printed({ survive: 1 }, [], { warnings: ['node 1 is slow'] })).toContain('logged 1 warning')
     const choice = choose(matrix, { survive: 1 })

@@ -7,9 +7,12 @@ import { printable } from '../../base/printable.js'
 import type { LoadReport } from '../../lab/load/report.js'
 import { escaped, htmlPage, htmlTable, picture } from '../../monitor/charts/html.js'
 import { UsageError } from '../terminal/arguments.js'
-import { eventsOf, letterOf, plotsOf } from './load-plots.js'
-import { milliseconds, percent, perSecond } from './load-progress.js'
+import { letterOf } from './load-labels.js'
+import { eventsOf, plotsOf } from './load-plots.js'
+import { percent, perSecond } from './load-progress.js'
 import {
+  comparableLatencies,
+  latencyCell,
   notesOf,
   operationTable,
   payloadTable,
@@ -52,10 +55,10 @@ type Metric = readonly [
 const metrics: readonly Metric[] = [
   ['Highest rate within the SLA', ({ search }) => search?.rate, perSecond],
   ['Operations per second', (report) => report.perSecond, perSecond],
-  ['p50 latency (ms)', ({ latencies }) => latencies.all.p50, milliseconds],
-  ['p99 latency (ms)', ({ latencies }) => latencies.all.p99, milliseconds],
-  ['p99.9 latency (ms)', ({ latencies }) => latencies.all.p999, milliseconds],
-  ['Maximum latency (ms)', ({ latencies }) => latencies.all.max, milliseconds],
+  ['p50 latency (ms)', (report) => comparableLatencies(report, 'all').p50, latencyCell],
+  ['p99 latency (ms)', (report) => comparableLatencies(report, 'all').p99, latencyCell],
+  ['p99.9 latency (ms)', (report) => comparableLatencies(report, 'all').p999, latencyCell],
+  ['Maximum latency (ms)', (report) => comparableLatencies(report, 'all').max, latencyCell],
   ['Failed operations', ({ failed }) => failed, perSecond],
   ['Longest outage (ms)', ({ outages }) => outages?.longestMs, perSecond],
   ['Hit ratio', ({ hitRatio }) => hitRatio, (share) => percent(share, 2)],
@@ -72,7 +75,9 @@ function summary(reports: readonly LoadReport[]): string {
     if (values.every((value) => value === undefined)) return []
     const [first, ...others] = values
     const ratios = others.map((value) =>
-      first && value !== undefined ? `${(value / first).toFixed(2)}×` : '–',
+      first && Number.isFinite(first) && value !== undefined && Number.isFinite(value)
+        ? `${(value / first).toFixed(2)}×`
+        : '–',
     )
     return [[name, ...values.map((value) => (value === undefined ? '–' : format(value))), ...ratios]]
   })

@@ -3,15 +3,12 @@
 import type { Latencies } from '../../lab/load/measured.js'
 import type { LoadReport, Row } from '../../lab/load/report.js'
 import type { Axis, Mark, Point, Series, SeriesPlot } from '../../monitor/charts/plot.js'
+import { letterOf } from './load-labels.js'
 
 /** A longer run is drawn with the worst second of each group of seconds, so that no stall disappears. */
 const pointsMax = 600
 const latencyAxis: Axis = { title: 'latency (ms)', scale: 'log' }
 const percentileNames = { p50: 'p50', p99: 'p99', p999: 'p99.9' } as const
-
-export function letterOf(run: number): string {
-  return String.fromCharCode(65 + run)
-}
 
 /** Returns the distinct events of all runs in time order. The plots label each with its position, from 1. */
 export function eventsOf(
@@ -66,9 +63,11 @@ export function plotsOf(reports: readonly LoadReport[]): SeriesPlot[] {
       title: 'Latency distribution',
       x: { title: 'percentile', scale: 'nines' },
       y: latencyAxis,
-      series: forEach(({ distribution }) => {
+      series: forEach(({ distribution, operations, failed, unsent }) => {
+        // Failed operations rank last, so the curve of a run that has some ends early.
+        const succeeded = (operations - failed) / (operations + unsent)
         const points = distribution.map(
-          ({ percentile, ms }): Point => [-Math.log10(1 - percentile / 100), ms],
+          ({ percentile, ms }): Point => [-Math.log10(1 - (succeeded * percentile) / 100), ms],
         )
         return [{ name: 'all operations', as: 'line', points }]
       }),

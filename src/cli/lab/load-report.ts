@@ -3,11 +3,11 @@
 
 import { formatArrivals } from '../../lab/load/arrivals.js'
 import type { Latencies } from '../../lab/load/measured.js'
-import type { Check, LoadReport, ServerReport, Step, Verdict } from '../../lab/load/report.js'
+import type { Check, EventReport, LoadReport, ServerReport, Step, Verdict } from '../../lab/load/report.js'
 import { bytes, table } from '../terminal/table.js'
+import { labelsOf, letterOf } from './load-labels.js'
 import { milliseconds, percent, perSecond } from './load-progress.js'
 
-const targetWidth = 26
 const lineWidth = 100
 const separator = ' · '
 
@@ -17,20 +17,16 @@ interface Table {
 }
 
 const latencyTitles = ['MEAN', 'P50', 'P99', 'P99.9', 'P99.99', 'MAX']
-const operationTitles = ['OPERATION', 'PER SECOND', ...latencyTitles]
+const latencyFields = ['mean', 'p50', 'p99', 'p999', 'p9999', 'max'] as const
+const operationTitles = ['OPERATION', 'PER SECOND', ...latencyTitles, 'FAILED']
 
 export function render(reports: readonly LoadReport[]): string[] {
   const isAlone = reports.length === 1
-  const rows = reports.flatMap((report) => {
-    const { target } = report
-    const shown = target.length > targetWidth ? `${target.slice(0, targetWidth - 1)}…` : target
-    return operationTable(report).rows.map((row) => (isAlone ? row : [shown, ...row]))
-  })
-  const sections = reports.flatMap((report) => {
+  const sections = reports.flatMap((report, run) => {
     const tables = [payloadTable(report), stepTable(report)].filter((each) => each.rows.length > 0)
     return [
       '',
-      ...(isAlone ? [] : [`on ${report.target}`]),
+      ...(isAlone ? [] : [`${letterOf(run)} on ${report.target}`]),
       ...tables.flatMap((each) => [...table(each.titles, each.rows), '']),
       ...settingLines(report).flatMap(foldList),
       ...targetLines(report),
@@ -38,7 +34,39 @@ export function render(reports: readonly LoadReport[]): string[] {
       ...verdictLines(report).flatMap(foldWarning),
     ]
   })
-  return [...table(isAlone ? operationTitles : ['TARGET', ...operationTitles], rows), ...sections]
+  const top = isAlone
+    ? table(operationTitles, operationTable(reports[0] as LoadReport).rows)
+    : compare(reports)
+  return [...top, ...sections]
+}
+
+/** Counts failures in the latencies, because a target that refuses requests would otherwise look fast. */
+function compare(reports: readonly LoadReport[]): string[] {
+  const labels = labelsOf(reports.map(({ target }) => target))
+  const width = Math.max('TARGET'.length, ...labels.map(({ length }) => length))
+  const rows = reports.flatMap((report, run) => {
+    const label = (labels[run] as string).padEnd(width)
+    return operationTable(report, true).rows.map((row) => [label, ...row])
+  })
+  const lines = table(['TARGET'.padEnd(width), ...operationTitles], rows)
+  if (reports.every(({ failed, unsent }) => failed + unsent === 0)) return lines
+  return [...lines, '', 'An operation that failed or was never sent counts as infinitely slow (∞).']
+}
+
+/**
+ * Returns the latencies of one operation type, in which failures are infinitely slow. A report that an
+ * earlier version saved does not rank its failures, so all its latencies are infinite if it has any.
+ */
+export function comparableLatencies(report: LoadReport, type: string): Latencies {
+  const { latencies, latenciesWithFailures, failed, unsent } = report
+  const found = failed + unsent === 0 ? latencies[type] : latenciesWithFailures?.[type]
+  // JSON has null in place of infinity.
+  const fields = latencyFields.map((field) => [field, found?.[field] ?? Number.POSITIVE_INFINITY])
+  return { count: found?.count ?? 0, ...Object.fromEntries(fields) }
+}
+
+export function latencyCell(ms: number): string {
+  return Number.isFinite(ms) ? milliseconds(ms) : '∞'
 }
 
 /** Breaks a long list of settings between two of its items. */
@@ -96,21 +124,27 @@ export function stepTable({ steps = [], search }: LoadReport): Table {
   }
 }
 
-export function operationTable({ latencies, failedByType, seconds, perSecond: rate }: LoadReport): Table {
+/** The latencies cover the successful operations, or with `countsFailures` all that were due. */
+export function operationTable(report: LoadReport, countsFailures = false): Table {
+  const { latencies, failedByType, failed, unsent, seconds, perSecond: rate } = report
   const { all, ...kinds } = latencies
-  const row = (kind: string, of: Latencies, each: number) => [
-    kind,
-    perSecond(each),
-    ...[of.mean, of.p50, of.p99, of.p999, of.p9999, of.max].map(milliseconds),
-  ]
-  const entries = Object.entries(kinds) as [string, Latencies][]
-  const share = (of: Latencies) => (all.count === 0 ? 0 : (rate * of.count) / all.count)
-  const own = entries.filter(([, of]) => of.count > 0).map(([kind, of]) => row(kind, of, share(of)))
-  for (const kind of Object.keys(failedByType))
-    if (!(kind in kinds)) own.push([kind, '0', ...latencyTitles.map(() => '-')])
+  const row = (type: string, failures: number) => {
+    const succeeded = latencies[type]?.count ?? 0
+    const shown = countsFailures ? comparableLatencies(report, type) : latencies[type]
+    const isMeasured = succeeded > 0 || (countsFailures && failed + unsent > 0)
+    return [
+      type,
+      perSecond((rate * succeeded) / Math.max(1, all.count)),
+      ...latencyFields.map((field) => (shown && isMeasured ? latencyCell(shown[field]) : '-')),
+      perSecond(countsFailures ? Math.max(failures, (shown?.count ?? 0) - succeeded) : failures),
+    ]
+  }
+  const own = Object.keys({ ...kinds, ...failedByType })
+    .filter((type) => latencies[type]?.count || failedByType[type])
+    .map((type) => row(type, failedByType[type] ?? 0))
   return {
     titles: operationTitles,
-    rows: seconds === 0 || own.length === 1 ? own : [...own, row('all', all, rate)],
+    rows: seconds === 0 || own.length === 1 ? own : [...own, row('all', failed)],
   }
 }
 
@@ -213,9 +247,9 @@ export function notesOf(report: LoadReport): string[] {
       `the generator was late by ${milliseconds(lateness.p99)} ms at p99; the latencies include this delay`,
     )
   }
-  for (const { second, text, ms, error } of events) {
-    const action = text.replace(/^\s*\S+\s+/, '')
-    lines.push(`at ${second} s: ${action}: ${error ?? outcomeOf(text, ms)}`)
+  for (const event of events) {
+    const action = event.text.replace(/^\s*\S+\s+/, '')
+    lines.push(`at ${event.second} s: ${action}: ${event.error ?? outcomeOf(event, report.seconds)}`)
   }
   for (const { text, holds, ms } of sla) {
     if (holds) lines.push(`${text} is met: ${milliseconds(ms)} ms`)
@@ -239,9 +273,13 @@ function checkLines(check: Check): string[] {
   return lines
 }
 
-/** A stall or an isolation lasts for a while, so it is reported as started rather than done. */
-function outcomeOf(event: string, ms: number): string {
-  return /\b(stall|isolate)\b/i.test(event) ? 'started' : `done in ${milliseconds(ms)} ms`
+/** Says how long an event lasted, and how much of that time the measurement missed. */
+function outcomeOf({ second, text, ms, lastedMs }: EventReport, measuredSeconds: number): string {
+  if (/\bheal\b/i.test(text)) return `done in ${milliseconds(ms)} ms`
+  if (lastedMs === undefined) return 'started, but the run did not see its end'
+  const lasted = `lasted ${(lastedMs / 1000).toFixed(1)} s`
+  const overrun = second + lastedMs / 1000 - measuredSeconds
+  return overrun < 0.1 ? lasted : `${lasted}, of which ${overrun.toFixed(1)} s came after the measurement`
 }
 
 function checkLine({

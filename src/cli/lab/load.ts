@@ -36,7 +36,7 @@ const options: readonly Option[] = [
   {
     name: 'target',
     value: 'URL',
-    help: 'redis://HOST:PORT, cluster: or empty:; repeat it to alternate between targets',
+    help: 'redis://HOST:PORT, cluster: or empty:; repeat it to compare targets',
     default: 'cluster:',
     isRepeatable: true,
   },
@@ -113,12 +113,13 @@ Options:
 ${optionLines(options)}
 
 Rates: 5000 (at random intervals), fixed:5000, 1000..8000 (ramp), 1000,2000,4000 (steps), sine:1000..8000/60s
-Events: kill, wipe, stall, isolate, heal, join, leave: '10s stall node 2 for 500ms'
+Events: kill, wipe, stall, isolate, heal, join, leave: '10s kill node 2 for 5s', '10s stall node 2 for 500ms'
 Placeholders in commands: __key__ (a key of the run), __data__ (a value), __rand_int__ (a number below --keys)
 
 Examples:
   ringspun load --seconds 30 --event '10s kill node 2'
   ringspun load --target redis://127.0.0.1:6379 --target redis://127.0.0.1:7379
+  ringspun load --target 'cluster:?r=1&w=3' --target 'cluster:?r=2&w=2' --rate 500 --event '2s kill node 2 for 5s'
   ringspun load --sla p99.9=20ms@5000rps
   ringspun load --workload ycsb-a:reads=0.9,size=100..4000 --search --sla p99.9=20ms --html report.html
 
@@ -183,7 +184,19 @@ function checkConflicts(given: Arguments): void {
     throw new UsageError('--compare needs --html, which names the file for the comparison')
 }
 
+/** Other commands take these settings as options, but here each target has its own. */
+function refuseClusterOptions(args: readonly string[]): void {
+  const settings = args.flatMap((arg, at) => {
+    const [, name, value = args[at + 1] ?? ''] = /^--(n|r|w|dw|nodes)(?:=(.*))?$/.exec(arg) ?? []
+    return name === undefined ? [] : [[name, /^\d+$/.test(value) ? value : 'N']]
+  })
+  if (settings.length === 0) return
+  const url = `cluster:?${settings.map((setting) => setting.join('=')).join('&')}`
+  throw new UsageError(`there is no option --${settings[0]?.[0]}; set it in the target: --target '${url}'`)
+}
+
 async function run(args: readonly string[]): Promise<number> {
+  refuseClusterOptions(args)
   const given = readArguments(args, options)
   if (given['list'] === true) return list()
   checkConflicts(given)

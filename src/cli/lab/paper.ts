@@ -34,7 +34,7 @@ import { checkWritable, describeMachine } from './report-file.js'
 import { exitInterrupted, removeScratch } from './scratch-directory.js'
 
 const options: readonly Option[] = [
-  { name: 'quick', help: 'shorter measurements: about 4 minutes in total instead of 20' },
+  { name: 'quick', help: 'shorter measurements: about 4 minutes in total instead of 30' },
   { name: 'only', value: 'LIST', help: `run only some of ${lessons.map(({ id }) => id).join(', ')}` },
   { name: 'out', value: 'FILE', help: 'the HTML page with the plots', default: 'ringspun-paper.html' },
   {

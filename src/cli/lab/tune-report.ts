@@ -2,8 +2,16 @@
 // predictions and measurements, and the alternative settings.
 
 import type { Millis } from '../../base/units.js'
+import { stealSentence } from '../../lab/load/stolen-time.js'
 import type { StalenessCheck } from '../../lab/tune/check.js'
-import { type Choice, type Nearest, slowest, survivedNodes, type Targets } from '../../lab/tune/choose.js'
+import {
+  type Choice,
+  type Nearest,
+  slowest,
+  slowestInterval,
+  survivedNodes,
+  type Targets,
+} from '../../lab/tune/choose.js'
 import type { ForecastCheck } from '../../lab/tune/forecast.js'
 import type { MatrixRow, QuorumMatrix } from '../../lab/tune/matrix.js'
 import { isStrict, type Setting } from '../../lab/tune/settings.js'
@@ -18,7 +26,8 @@ interface Disk {
   readonly load?: number | undefined
 }
 
-export function renderReport({ matrix, choice, checks }: TuneReport, targets: Targets, disk: Disk): string[] {
+export function renderReport(report: TuneReport, targets: Targets, disk: Disk): string[] {
+  const { matrix, choice, checks } = report
   const { nodes, cores, puts, gets } = matrix
   const counts = `${puts.toLocaleString('en')} puts and ${gets.toLocaleString('en')} gets`
   const broken = brokenIn(checks)
@@ -27,9 +36,10 @@ export function renderReport({ matrix, choice, checks }: TuneReport, targets: Ta
   const afterMs = targets.stale?.afterMs ?? 0
   return [
     ...(broken.length > 0 ? brokenGuarantee(broken) : []),
+    ...undecidedLines(choice),
     ...(choice.row === undefined
       ? noSetting(choice, targets, matrix)
-      : recommended(choice.row, targets, matrix)),
+      : recommended(choice.row, choice, targets, matrix)),
     '',
     'Staleness: reads that miss a write, by time since its acknowledgement. The recommendation uses the forecast;',
     'a second thread then measured the reads of new writes:',
@@ -45,9 +55,10 @@ export function renderReport({ matrix, choice, checks }: TuneReport, targets: Ta
     '',
     ...writesTable(rows, matrix.staleAfterMs.indexOf(afterMs)),
     '',
+    'Where the intervals of two settings overlap, it is undecided which has the lower p99.9.',
     `Measured: ${counts}, four at a time, on ${count(nodes, 'node')} and ${count(cores, 'core')}, in ${disk.dir}. "~" is predicted.`,
     `One-way delay: a put takes ${time(matrix.oneWay.write.p50)} to reach a replica, and its acknowledgement ${time(matrix.oneWay.acknowledge.p50)} to return. Reads need no messages.`,
-    ...notes(matrix, disk),
+    ...notes(report, disk),
   ]
 }
 
@@ -60,11 +71,39 @@ function brokenGuarantee(broken: readonly StalenessCheck[]): string[] {
   ]
 }
 
-function recommended(row: MatrixRow, targets: Targets, { conflicts, staleAfterMs }: QuorumMatrix): string[] {
+/** Only the most preferable of the undecided settings are named. */
+const undecidedShownMax = 3
+
+function undecidedLines({ undecided }: Choice): string[] {
+  if (undecided.length === 0) return []
+  const more = undecided.length - undecidedShownMax
+  return [
+    'UNDECIDED: a few requests would change the result below. Raise --seconds to decide these settings:',
+    '',
+    ...undecided.slice(0, undecidedShownMax).map((row) => {
+      const { reads, writes } = row
+      const counts = `${writes.count.toLocaleString('en')} puts and ${reads.count.toLocaleString('en')} gets`
+      return `- ${nameOf(row)}: ${counts} give a p99.9 of ${intervalText(slowestInterval(row))}`
+    }),
+    ...(more > 0 ? [`- ${count(more, 'other setting')}`] : []),
+    '',
+  ]
+}
+
+function intervalText([low, high]: readonly [Millis, Millis]): string {
+  return Number.isFinite(high) ? `${time(low)} to ${time(high)}` : `${time(low)} or more`
+}
+
+function recommended(
+  row: MatrixRow,
+  { undecided }: Choice,
+  targets: Targets,
+  { conflicts, staleAfterMs }: QuorumMatrix,
+): string[] {
   const { n, r, w, dw, reads, writes, survived } = row
   const allowed = targets.p999Ms === undefined ? '' : ` Your target is ${time(targets.p999Ms)}.`
   return [
-    `Use ${quorumsOf(row)}:`,
+    `${undecided.includes(row) ? 'The best guess is' : 'Use'} ${quorumsOf(row)}:`,
     '',
     `    cluster.bucket('NAME', { conflicts: '${conflicts}', n: ${n}, r: ${r}, w: ${w}, dw: ${dw} })`,
     '',
@@ -95,9 +134,15 @@ function durabilityOf(dw: number): string {
     : 'an acknowledged write survives kill -9 and a power failure.'
 }
 
-function noSetting({ nearest, keepsOthers }: Choice, targets: Targets, matrix: QuorumMatrix): string[] {
+function noSetting(
+  { nearest, keepsOthers, undecided }: Choice,
+  targets: Targets,
+  matrix: QuorumMatrix,
+): string[] {
   return [
-    'No setting meets all targets.',
+    undecided.length === 0
+      ? 'No setting meets all targets.'
+      : 'No setting met all targets in this measurement.',
     keepsOthers
       ? 'If you relax one target and keep the others, these settings come closest:'
       : 'Relaxing a single target is not enough. These settings come closest to each target alone:',
@@ -151,8 +196,14 @@ function missedForecasts(checks: readonly ForecastCheck[]): string[] {
 function readsTable(rows: readonly MatrixRow[]): string[] {
   const cells = rows
     .filter(({ w, dw }) => w === 1 && dw === 0)
-    .map(({ r, reads, survived }) => [String(r), time(reads.p50), time(reads.p999), String(survived.reads)])
-  return table(['r', 'p50', 'p99.9', 'nodes down'], cells)
+    .map(({ r, reads, survived }) => [
+      String(r),
+      time(reads.p50),
+      time(reads.p999),
+      intervalText(reads.p999Interval),
+      String(survived.reads),
+    ])
+  return table(['r', 'p50', 'p99.9', '95 % interval', 'nodes down'], cells)
 }
 
 function writesTable(rows: readonly MatrixRow[], at: number): string[] {
@@ -165,25 +216,19 @@ function writesTable(rows: readonly MatrixRow[], at: number): string[] {
         ...[w, dw].map(String),
         `${mark}${time(writes.p50)}`,
         `${mark}${time(writes.p999)}`,
+        intervalText(writes.p999Interval),
         String(survived.writes),
         ...same.map((row) => (isStrict(row) ? '0' : `~${percent(row.stale[at] as number)}`)),
       ]
     })
   const quorums = rows.filter(({ w, dw }) => w === 1 && dw === 0).map(({ r }) => `r=${r}`)
-  return table(['w', 'dw', 'p50', 'p99.9', 'nodes down', ...quorums], cells)
+  return table(['w', 'dw', 'p50', 'p99.9', '95 % interval', 'nodes down', ...quorums], cells)
 }
 
-/** With fewer puts than this, the p99.9 says little more than the slowest put does. */
-const putsMin = 2_000
-
 function notes(
-  { puts, failures, warnings, rows, cores }: QuorumMatrix,
+  { matrix: { failures, warnings, cores }, stolenShare }: TuneReport,
   { isInMemory, load = 0 }: Disk,
 ): string[] {
-  const measured = new Set(
-    rows.filter(({ isMeasured }) => isMeasured).map(({ n, w, dw }) => `${n} ${w} ${dw}`),
-  )
-  const each = Math.round(puts / measured.size)
   return [
     isInMemory &&
       'This directory is in memory, not on a disk: set --dir to a directory on the disk that you will use.',
@@ -191,13 +236,12 @@ function notes(
       `Other programs kept this machine busy (a load of ${load.toFixed(1)} on ${count(cores, 'core')}): measure again when it is idle.`,
     warnings.length > 0 &&
       `The cluster logged ${count(warnings.length, 'warning')}: nodes waited for a CPU or for the disk.`,
-    each < putsMin &&
-      `Each p99.9 is based on about ${each.toLocaleString('en')} puts: raise --seconds for a more reliable result.`,
+    stealSentence(stolenShare) ?? false,
     failures > 0 && `${failures.toLocaleString('en')} requests failed.`,
-  ].filter((note) => note !== false)
+  ].filter((note) => typeof note === 'string')
 }
 
-function nameOf({ n, r, w, dw }: Setting): string {
+export function nameOf({ n, r, w, dw }: Setting): string {
   return `n ${n}, r ${r}, w ${w}, dw ${dw}`
 }
 

@@ -20,8 +20,11 @@ import {
 import { clearProgress, print, printJson, showProgress } from '../terminal/output.js'
 import { onStopSignal } from '../terminal/signals.js'
 import { exitInterrupted, removeScratch } from './scratch-directory.js'
-import { renderReport } from './tune-report.js'
+import { nameOf, renderReport } from './tune-report.js'
 import { joinValues, staleOption, timeOption } from './tune-targets.js'
+
+const secondsDefault = 20
+const extraSecondsMax = 60
 
 const options: readonly Option[] = [
   { name: 'p99.9', value: 'TIME', help: 'target p99.9 latency of reads and of writes, such as 5ms' },
@@ -49,7 +52,12 @@ const options: readonly Option[] = [
     help: 'measure the disk of this directory',
     default: 'the temporary directory',
   },
-  { name: 'seconds', value: 'S', help: 'how long to measure, 1 to 600', default: '20' },
+  {
+    name: 'seconds',
+    value: 'S',
+    help: 'how long to measure after the warm-up, 1 to 600',
+    default: `${secondsDefault}, and up to ${extraSecondsMax} more while undecided`,
+  },
   { name: 'json', help: 'print JSON, with every setting' },
 ]
 
@@ -57,17 +65,16 @@ const help = `Usage: ringspun tune [--p99.9 TIME] [--stale SHARE@TIME] [--surviv
 
 Recommends n, r, w and dw. It measures a temporary cluster on this machine, predicts latency, staleness and
 availability of every setting, and then measures stale reads for a few settings, with a warning where its forecast
-missed. It creates a temporary directory in DIR and touches no other data.
+missed. If too few requests were measured to tell whether a setting meets the targets, the result is marked as
+undecided. The command creates a temporary directory in DIR and touches no other data.
 
 Options:
 ${optionLines(options)}
 
 Example:
-  ringspun tune --p99.9 5ms --stale 0.1%@10ms --survive 1
+  ringspun tune --p99.9 50ms --stale 0.1%@10ms --survive 1
 
 Exit codes: 0 a setting meets the targets; 1 none does, or a read missed a write although r + w > n; 64 invalid options.`
-
-const secondsDefault = 20
 
 function targetsOf(given: Arguments, nodes: number): Targets {
   const survive = integerOption(given, 'survive', 0, 63) ?? Math.min(1, nodes - 1)
@@ -92,7 +99,14 @@ async function run(args: readonly string[]): Promise<number> {
   const [load] = loadavg()
   try {
     const settings = { dir: join(dir, 'data'), nodes, conflicts, wishes: targets, durationMs: seconds * 1000 }
-    const report = await measure({ ...settings, progress: (done) => showMeasuring(done, seconds) })
+    const report = await measure({
+      ...settings,
+      warmUpMsMax: settings.durationMs,
+      extraMsMax: given['seconds'] === undefined ? extraSecondsMax * 1000 : 0,
+      progress: (done) => showMeasuring(done, seconds),
+      onUndecided: (setting, msLeft) =>
+        showProgress(`measuring ${nameOf(setting)} for longer, at most ${Math.ceil(msLeft / 1000)} s left`),
+    })
     clearProgress()
     const isInMemory = await isOnMemoryFileSystem(dir)
     if (given['json'] === true) printJson({ wishes: targets, isInMemory, ...report })
@@ -129,7 +143,9 @@ async function isOnMemoryFileSystem(dir: string): Promise<boolean> {
 /** A progress bar, which is shown only on a terminal. */
 function showMeasuring(done: number, seconds: number): void {
   const bar = '#'.repeat(Math.round(30 * done)).padEnd(30, '.')
-  showProgress(`[${bar}] measuring, ${Math.ceil(seconds * (1 - done))} s left`)
+  showProgress(
+    `[${bar}] ${done === 0 ? 'warming up' : `measuring, ${Math.ceil(seconds * (1 - done))} s left`}`,
+  )
 }
 
 export const tune = { run, help }

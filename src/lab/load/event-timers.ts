@@ -1,105 +1,156 @@
-// Executes the events of a run when they are due, and records their outcomes.
+// Executes the events of a run when they are due, and records how long each of them affected the cluster.
 //
-// Invariant: nodes are isolated only while their target is being measured. If targets take turns, an
-// unfinished isolation resumes in the next turn.
+// Invariant: once the measurement has stopped, no node stays isolated or is kept down, so that every write
+// can be read back.
 
+import { sleep } from '../../base/retry.js'
 import type { Millis, NodeId } from '../../base/units.js'
-import { clearTimeout, now, setTimeout } from '../../runtime/threads/clock.js'
-import type { Part } from './client-settings.js'
-import type { Action, LoadEvent } from './events.js'
+import { clearTimeout, now, setTimeout, threadClock } from '../../runtime/threads/clock.js'
+import { type Action, changesMembership, type LoadEvent } from './events.js'
 import type { EventReport } from './report.js'
+import type { Target } from './targets/connection.js'
+
+/** How long a run waits after its measurement for the cluster to recover from the events. */
+export const recoveryMsMax: Millis = 30_000
+const pollMs: Millis = 50
 
 export class EventTimers {
   private readonly report: EventReport[] = []
-  private readonly events: readonly LoadEvent[]
   private timers: NodeJS.Timeout[] = []
-  private readonly open = new Set<Promise<void>>()
+  private readonly open: Promise<void>[] = []
   private lastChange: Promise<void> = Promise.resolve()
-  private isIsolated = false
+  /** The isolations in force, each with its node. */
+  private readonly isolations = new Map<LoadEvent, NodeId>()
+  /** The time until which each killed node is kept down. */
+  private readonly downUntil = new Map<NodeId, Millis>()
   private startAt: Millis = 0
+  private givesUpAt: Millis = Number.POSITIVE_INFINITY
 
   constructor(
-    events: readonly LoadEvent[],
-    private readonly act: (action: Action) => Promise<void>,
-  ) {
-    this.events = timelineOf(events)
-  }
+    private readonly events: readonly LoadEvent[],
+    private readonly target: Pick<Target, 'act' | 'nodes' | 'isChanging'>,
+  ) {}
 
-  start({ startAt, fromMs, untilMs }: Part): void {
+  /** `startAt` is the start of the measurement, which must not be interrupted until `stop`. */
+  start(startAt: Millis): void {
     this.startAt = startAt
-    for (const node of isolatedAt(this.events, fromMs)) {
-      const action: Action = { type: 'isolate', node, ms: undefined }
-      const again: LoadEvent = { atMs: fromMs, action, text: `isolate node ${node} again` }
-      this.after(startAt + fromMs - now(), () => this.execute(again))
-    }
     for (const event of this.events) {
-      if (event.atMs < fromMs || event.atMs >= untilMs) continue
-      this.after(startAt + event.atMs - now(), () => this.execute(event))
+      const { atMs, action } = event
+      this.at(atMs, () => this.execute(event))
+      if (action.type === 'isolate' && action.ms !== undefined)
+        this.at(atMs + action.ms, () => this.endIsolation(event, atMs + (action.ms as Millis)))
     }
   }
 
-  /** Cancels the events not yet due, and reconnects all nodes so that every write can be read back. */
+  /** Cancels the events not yet due, reconnects all nodes, and lets killed nodes restart. */
   async stop(): Promise<void> {
     for (const timer of this.timers) clearTimeout(timer)
     this.timers = []
-    if (!this.isIsolated) return
-    this.isIsolated = false
-    // An unreachable server must not prevent the report.
-    await this.act({ type: 'heal' }).catch((error: Error) => {
-      const second = Math.round(now() - this.startAt) / 1000
-      this.report.push({ second, text: 'heal', ms: 0, error: error.message })
-    })
+    await this.reconnect([...this.isolations.keys()])
+    for (const [node, until] of this.downUntil) {
+      // A node whose downtime is about to end could restart first, and would be killed again.
+      if (until > now() + pollMs) await this.undo({ type: 'kill', node, ms: 1 }, `restart node ${node}`)
+    }
+    this.downUntil.clear()
   }
 
-  /** Waits for all events to complete, and returns their outcomes. */
+  /** Stops waiting for the cluster to recover. */
+  giveUp(): void {
+    this.givesUpAt = 0
+  }
+
+  /** Waits until the cluster has recovered from all events, and returns their outcomes. */
   async finish(): Promise<readonly EventReport[]> {
+    this.givesUpAt = Math.min(this.givesUpAt, now() + recoveryMsMax)
     await Promise.all(this.open)
     return this.report.sort((a, b) => a.second - b.second)
   }
 
-  private after(ms: Millis, what: () => void): void {
-    this.timers.push(setTimeout(what, Math.max(0, ms)))
+  private at(atMs: Millis, task: () => Promise<void>): void {
+    const delay = Math.max(0, this.startAt + atMs - now())
+    this.timers.push(setTimeout(() => this.open.push(task()), delay))
+  }
+
+  private async execute(event: LoadEvent): Promise<void> {
+    const { atMs, action, text } = event
+    const began = now()
+    if (action.type === 'heal') this.isolations.clear()
+    if (action.type === 'isolate') this.isolations.set(event, action.node)
+    if (action.type === 'kill' && action.ms !== undefined) this.downUntil.set(action.node, began + action.ms)
+    const error = await this.inOrder(action).then(
+      () => undefined,
+      ({ message }: Error) => message,
+    )
+    const ms = now() - began
+    const hasEnded = error === undefined && action.type !== 'heal' && (await this.waitForEnd(event))
+    this.report.push({ second: atMs / 1000, text, ms, lastedMs: hasEnded ? now() - began : undefined, error })
   }
 
   /** Executes an action. Membership changes run one at a time. */
   private inOrder(action: Action): Promise<void> {
-    if (action.type !== 'join' && action.type !== 'leave') return this.act(action)
-    const change = this.lastChange.then(() => this.act(action))
+    if (!changesMembership(action)) return this.target.act(action)
+    const change = this.lastChange.then(() => this.target.act(action))
     this.lastChange = change.catch(() => {})
     return change
   }
 
-  private execute({ atMs, action, text }: LoadEvent): void {
-    if (action.type === 'heal') this.isIsolated = false
-    if (action.type === 'isolate') this.isIsolated = true
+  /** Returns false if the run gave up waiting, or the target did not report its state. */
+  private async waitForEnd(event: LoadEvent): Promise<boolean> {
+    const actedAt = now()
+    try {
+      while (!(await this.isOver(event, now() - actedAt))) {
+        if (now() >= this.givesUpAt) return false
+        await sleep(threadClock, pollMs)
+      }
+      return true
+    } catch {
+      return false
+    }
+  }
+
+  private async isOver(event: LoadEvent, elapsedMs: Millis): Promise<boolean> {
+    const { action } = event
+    if (action.type === 'heal' || action.type === 'isolate') return !this.isolations.has(event)
+    if (action.type === 'join' || action.type === 'leave') return !(await this.target.isChanging())
+    if (action.type === 'stall' && elapsedMs >= action.ms) return true
+    const status = (await this.target.nodes()).find(({ node }) => node === action.node)
+    if (status === undefined) return true
+    const isRunning = ['up', 'slow', 'full'].includes(status.state)
+    // A stall ends early if its node is killed.
+    return action.type === 'stall' ? !isRunning : isRunning && status.complete
+  }
+
+  /** The planned end of an isolation is reported as an event of its own. */
+  private async endIsolation(event: LoadEvent, atMs: Millis): Promise<void> {
     const began = now()
-    const note = (error: string | undefined) =>
-      void this.report.push({ second: atMs / 1000, text, ms: now() - began, error })
-    const done = this.inOrder(action).then(
-      () => note(undefined),
-      (error: Error) => note(error.message),
-    )
-    this.open.add(done)
-    done.finally(() => this.open.delete(done))
+    if (!(await this.reconnect([event]))) return
+    const ms = now() - began
+    this.report.push({ second: atMs / 1000, text: 'heal', ms, lastedMs: undefined, error: undefined })
   }
-}
 
-/** Returns all events in time order, with a heal event added at the end of each timed isolation. */
-function timelineOf(events: readonly LoadEvent[]): readonly LoadEvent[] {
-  const heals = events.flatMap(({ atMs, action }): LoadEvent[] =>
-    action.type === 'isolate' && action.ms !== undefined
-      ? [{ atMs: atMs + action.ms, action: { type: 'heal' }, text: 'heal' }]
-      : [],
-  )
-  return [...events, ...heals].sort((a, b) => a.atMs - b.atMs)
-}
-
-/** Returns the nodes whose isolation started before `time` and has not ended. */
-function isolatedAt(timeline: readonly LoadEvent[], time: Millis): ReadonlySet<NodeId> {
-  const nodes = new Set<NodeId>()
-  for (const { atMs, action } of timeline) {
-    if (action.type === 'heal' && atMs <= time) nodes.clear()
-    if (action.type === 'isolate' && atMs < time) nodes.add(action.node)
+  /**
+   * Ends some isolations, and returns whether any was ended. A cluster can only restore all its links, so the
+   * other isolations are then renewed.
+   */
+  private async reconnect(ended: readonly LoadEvent[]): Promise<boolean> {
+    if (ended.filter((event) => this.isolations.delete(event)).length === 0) return false
+    const renewed = [...new Set(this.isolations.values())]
+    const [isHealed] = await Promise.all([
+      this.undo({ type: 'heal' }, 'heal'),
+      ...renewed.map((node) => this.undo({ type: 'isolate', node, ms: undefined }, `isolate node ${node}`)),
+    ])
+    return isHealed
   }
-  return nodes
+
+  /** Executes a step that ends a fault. It records an error, so that an unreachable server gets a report. */
+  private async undo(action: Action, text: string): Promise<boolean> {
+    try {
+      await this.target.act(action)
+      return true
+    } catch (error) {
+      const second = Math.round(now() - this.startAt) / 1000
+      this.report.push({ second, text, ms: 0, lastedMs: undefined, error: (error as Error).message })
+      return false
+    }
+  }
 }

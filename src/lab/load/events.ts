@@ -2,11 +2,14 @@
 // cluster is under load.
 
 import { closest } from '../../base/closest.js'
+import { limits } from '../../base/limits.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { optionError } from './option-error.js'
 
 export type Action =
-  | { readonly type: 'kill' | 'wipe' | 'leave'; readonly node: NodeId }
+  | { readonly type: 'wipe' | 'leave'; readonly node: NodeId }
+  /** Keeps the node down for `ms`. If that is undefined, the node restarts as soon as it can. */
+  | { readonly type: 'kill'; readonly node: NodeId; readonly ms: Millis | undefined }
   | { readonly type: 'stall'; readonly node: NodeId; readonly ms: Millis }
   /** Isolates the node for `ms`, or until the end of the run if that is undefined. */
   | { readonly type: 'isolate'; readonly node: NodeId; readonly ms: Millis | undefined }
@@ -23,6 +26,7 @@ export interface LoadEvent {
 
 const forms = [
   '10s kill node 2',
+  '10s kill node 2 for 5s',
   '10s wipe node 2',
   '10s stall node 2 for 500ms',
   '10s isolate node 2 for 5s',
@@ -54,8 +58,16 @@ export function parseEvent(text: string): LoadEvent {
     refuse(`there is no action ${JSON.stringify(verb)}${near === undefined ? '' : `, did you mean ${near}?`}`)
   }
   const rest = words.slice(2).join(' ')
-  const action = actionOf(verb as Action['type'], rest)
-  return { atMs, action: action ?? refuse(`${verb} cannot be followed by ${JSON.stringify(rest)}`), text }
+  const action =
+    actionOf(verb as Action['type'], rest) ?? refuse(`${verb} cannot be followed by ${JSON.stringify(rest)}`)
+  const ms = action.type === 'kill' || action.type === 'stall' ? action.ms : undefined
+  if (ms !== undefined && (ms < 1 || ms > limits.stallMsMax))
+    refuse(`a ${verb} must last from 1ms to ${limits.stallMsMax / 1000}s`)
+  return { atMs, action, text }
+}
+
+export function changesMembership({ type }: Action): boolean {
+  return type === 'join' || type === 'leave'
 }
 
 function actionOf(type: Action['type'], rest: string): Action | undefined {
@@ -71,7 +83,8 @@ function actionOf(type: Action['type'], rest: string): Action | undefined {
   const ms = duration === undefined ? undefined : parseDuration(duration)
   if (duration !== undefined && ms === undefined) return undefined
   if (type === 'isolate') return { type, node, ms }
-  if (type === 'stall') return { type, node, ms: ms ?? stallMsDefault }
+  if (type === 'stall') return { type, node, ms: Math.round(ms ?? stallMsDefault) }
+  if (type === 'kill') return { type, node, ms: ms && Math.round(ms) }
   return ms === undefined ? { type, node } : undefined
 }
 

@@ -57,7 +57,7 @@ export function millisAt(histogram: RecordableHistogram, failed: number, percent
   return histogram.percentile((rank * 100) / count) / 1e6
 }
 
-/** The latencies of successful requests, in milliseconds. */
+/** Latencies in milliseconds. They cover the successful requests, unless a field says otherwise. */
 export interface Latencies {
   readonly count: number
   readonly mean: Millis
@@ -79,6 +79,22 @@ export function latenciesOf(histogram: RecordableHistogram): Latencies {
     p999: at(99.9),
     p9999: at(99.99),
     max: count === 0 ? 0 : histogram.max / 1e6,
+  }
+}
+
+/** Counts `failed` additional requests as infinitely slow. */
+export function latenciesWithFailures(histogram: RecordableHistogram, failed: number): Latencies {
+  if (failed === 0) return latenciesOf(histogram)
+  const at = (percentile: number) => millisAt(histogram, failed, percentile)
+  const [mean, max] = [Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY]
+  return {
+    count: histogram.count + failed,
+    mean,
+    p50: at(50),
+    p99: at(99),
+    p999: at(99.9),
+    p9999: at(99.99),
+    max,
   }
 }
 

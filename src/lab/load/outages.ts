@@ -53,11 +53,11 @@ export class OutageMeter {
   }
 }
 
-/** Returns the stalls and isolations that have a planned end, in the time of the run. */
+/** Returns the faults that have a planned end, in the time of the run. */
 export function plannedFaultsOf(events: readonly LoadEvent[]): Period[] {
   return events.flatMap(({ atMs: from, action }) => {
-    if (action.type !== 'stall' && action.type !== 'isolate') return []
-    if (action.ms !== undefined) return { from, until: from + action.ms }
+    if ('ms' in action && action.ms !== undefined) return { from, until: from + action.ms }
+    if (action.type !== 'isolate') return []
     const heals = events.filter((event) => event.action.type === 'heal' && event.atMs >= from)
     return heals.length === 0 ? [] : { from, until: Math.min(...heals.map(({ atMs }) => atMs)) }
   })
@@ -83,5 +83,7 @@ export function withOutage(
   // This is a lower bound: requests wait least if the total consists of the shortest possible outages.
   const repeatedMs = totalMs > allowedMs ? outageMsMin * (1 - allowedMs / totalMs) : 0
   const ms = Math.max(result.ms, longestMs - allowedMs, repeatedMs)
-  return { ...result, ms, holds: result.holds && ms <= msMax }
+  const { isWithinError: _, ...certain } = result
+  const isMissed = Math.max(longestMs - allowedMs, repeatedMs) > msMax
+  return { ...(isMissed ? certain : result), ms, holds: result.holds && ms <= msMax }
 }

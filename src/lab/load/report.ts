@@ -96,8 +96,14 @@ export interface EventReport {
   /** When the event was due, in seconds since the start of the run. */
   readonly second: number
   readonly text: string
-  /** How long the event took, in milliseconds. */
+  /** How long the cluster took to accept the event, in milliseconds. */
   readonly ms: Millis
+  /**
+   * How long the event affected the cluster, in milliseconds: until a killed or wiped node was up with all
+   * its data, a stall or an isolation ended, or the partitions of a membership change had moved. Undefined
+   * for `heal`, and if the run did not see the end.
+   */
+  readonly lastedMs: Millis | undefined
   readonly error: string | undefined
 }
 
@@ -194,6 +200,11 @@ export interface LoadReport {
     readonly all: Latencies
     readonly [template: string]: Latencies
   }
+  /**
+   * The same entries as `latencies`, but every failed or unsent operation counts as infinitely slow. Use them
+   * to compare targets. JSON shows an infinite latency as null. Undefined if all operations succeeded.
+   */
+  readonly latenciesWithFailures: Readonly<Record<string, Latencies>> | undefined
   /** The total hits, records and bytes per operation type or command template. */
   readonly payloads: Readonly<Record<string, Readonly<Payload>>>
   /** The latency distribution of all successful operations. */
@@ -214,6 +225,8 @@ export interface LoadReport {
   readonly wrong: number
   readonly wrongExamples: readonly string[]
   readonly processor: ProcessorTime
+  /** The fraction of this machine's CPU time that the hypervisor withheld, or 0 if that is unknown. */
+  readonly stolenShare: number
   /** The fraction of the time in which the busiest client thread was not idle, and whether that mattered. */
   readonly generator: { readonly busy: number; readonly isBottleneck: boolean }
   readonly rows: readonly Row[]

@@ -1,10 +1,10 @@
-// One run of the load generator, divided into phases. Runs that are compared take turns, so that other load
-// on the machine affects all of them alike.
+// One run of the load generator, divided into phases. load.ts interleaves the phases of compared runs.
 //
 //     open:    opens the target and starts the clients
-//     prepare: the clients connect, the run is checked against the target, and the keys are written
+//     connect: the clients connect, and the run is checked against the target
+//     prepare: the keys are written
 //     warm up: by default, the clients send unmeasured requests for throwaway keys, and then delete them
-//     measure: the clients report every second, in one or more parts
+//     measure: the clients report every second, in one or more parts; a run with events has one part
 //     finish:  each client reads back a share of the keys, and the run gets its verdict
 //     close:   deletes the run's keys, unless they are kept
 
@@ -14,6 +14,7 @@ import { clearInterval, now, setInterval } from '../../runtime/threads/clock.js'
 import { allOrStop, Client, type ClientControl, type Prepared } from './client.js'
 import { startClientThreads } from './client-pool.js'
 import { type ClientSettings, warmUpPart } from './client-settings.js'
+import { withLimitRemedy } from './connection-limit.js'
 import { EventTimers } from './event-timers.js'
 import type { HistogramLog } from './histogram-log.js'
 import { checkKeptKeys } from './kept-keys.js'
@@ -28,6 +29,7 @@ import { refuseUnfitRun, warningsBeforeRun } from './preflight.js'
 import type { Check, EventReport, LoadReport, Outages } from './report.js'
 import type { ServiceLevel, ServiceLevelResult } from './service-level.js'
 import { Steps } from './steps.js'
+import { StealMeter } from './stolen-time.js'
 import type { Observations, Target } from './targets/connection.js'
 import { openTarget } from './targets/open.js'
 import { Totals } from './totals.js'
@@ -45,6 +47,7 @@ export class LoadRun {
   private readonly endClients: () => Promise<void>
   private readonly totals: Totals
   private readonly events: EventTimers
+  private readonly steal = new StealMeter()
   private prepared: readonly Prepared[] = []
   private offsetBefore = 0
   private defaultWarmUpSeconds = 0
@@ -69,7 +72,7 @@ export class LoadRun {
     const { clients, end } = startClients(settings, target, metronome)
     this.clients = clients
     this.endClients = end
-    this.events = new EventTimers(settings.events, (action) => target.act(action))
+    this.events = new EventTimers(settings.events, target)
     this.poller = setInterval(() => target.observe().catch(() => {}), pollMs)
     const { arrivals, durationMs } = settings.client
     this.totals = new Totals(clients.length, settings.onRow, Steps.of(arrivals, durationMs), log)
@@ -82,7 +85,9 @@ export class LoadRun {
       await findWorkload(settings.workload, settings.client.parameters)
     const { histogramLog: path } = options
     const log = path === undefined ? undefined : new (await import('./histogram-log.js')).HistogramLog(path)
-    const target = await openTarget(options.target, settings.target)
+    const target = await openTarget(options.target, settings.target).catch((error) => {
+      throw withLimitRemedy(error, false)
+    })
     let metronome: Metronome | undefined
     try {
       if (settings.client.keep && target.isTemporary) {
@@ -99,14 +104,20 @@ export class LoadRun {
     }
   }
 
+  async connect(): Promise<void> {
+    this.prepared = await this.onAllClients((client) => client.prepare()).catch((error) => {
+      throw withLimitRemedy(error, true)
+    })
+    const { servers = [] } = await this.target.observe()
+    refuseUnfitRun(this.settings, this.prepared, servers)
+  }
+
   /** `awaitsSteadyRate` extends the default warm-up from one second until the throughput is steady. */
   async prepare(awaitsSteadyRate: boolean): Promise<void> {
     const { settings, target } = this
     this.awaitsSteadyRate = awaitsSteadyRate
     this.offsetBefore = wallOffset()
-    this.prepared = await this.onAllClients((client) => client.prepare())
     const { servers = [] } = await target.observe()
-    refuseUnfitRun(settings, this.prepared, servers)
     const warnings = warningsBeforeRun(settings, this.prepared[0] as Prepared, servers)
     await Promise.all(warnings.map((warning) => settings.onWarning(warning)))
     const canDelete = servers.every(({ deniedCommands }) => !deniedCommands.includes('DEL'))
@@ -160,12 +171,14 @@ export class LoadRun {
     const part = { startAt, fromMs, untilMs, warmUpMs }
     this.totals.begin(part)
     this.metronome?.start(part)
-    this.events.start(part)
+    this.events.start(startAt)
+    if (warmUpMs === 0) this.steal.start()
     try {
       const results = await this.onAllClients(async (client) => {
-        const result = await client.run(part, async (second, ms, measured) =>
-          this.totals.add(second, ms, measured),
-        )
+        const result = await client.run(part, async (second, ms, measured) => {
+          if (second === -1) this.steal.start()
+          this.totals.add(second, ms, measured)
+        })
         this.totals.addResult(result)
         this.isTargetGone ||= result.isTargetGone
         if (result.isTargetGone) this.end()
@@ -178,6 +191,7 @@ export class LoadRun {
       this.isComplete = isLast && !this.isEnded
       this.isEnded ||= isLast
     } finally {
+      this.steal.stop()
       this.totals.closeAll()
       await this.events.stop()
     }
@@ -217,6 +231,7 @@ export class LoadRun {
   /** Stops the preparation or the run early. The report covers the measurements up to that point. */
   end(): void {
     this.isEnded = true
+    this.events.giveUp()
     for (const client of this.clients) client.end()
   }
 
@@ -255,6 +270,7 @@ export class LoadRun {
       bucket: prepared.properties,
       ...measured,
       sla: measured.sla.map((result, at) => this.qualify(result, sla[at] as ServiceLevel, measured.seconds)),
+      stolenShare: this.steal.share,
       hitRatio: isCache && hits + none > 0 ? hits / (hits + none) : undefined,
       events,
       check,

@@ -7,6 +7,7 @@ import type { Millis } from '../../base/units.js'
 import { parseDuration } from './events.js'
 import { kinds, millisAt } from './measured.js'
 import { optionError } from './option-error.js'
+import { percentileInterval, straddles } from './sampling-error.js'
 
 export interface ServiceLevel {
   /** The operation type. Undefined means all types together. */
@@ -56,6 +57,8 @@ export interface ServiceLevelResult {
   /** The measured latency at the percentile, or Infinity if too many requests failed. */
   readonly ms: Millis
   readonly perSecond: number
+  /** Set if the latency is within the sampling error of its limit, so that another run may disagree. */
+  readonly isWithinError?: true
 }
 
 /** Random arrivals rarely match the requested rate exactly. */
@@ -73,8 +76,12 @@ export function judgeServiceLevel(
   seconds: number,
 ): ServiceLevelResult {
   const { text, percentile, msMax, perSecondMin = 0 } = level
-  const ms = histogram === undefined ? Number.POSITIVE_INFINITY : millisAt(histogram, failed, percentile)
+  const at = (point: number) => (histogram ? millisAt(histogram, failed, point) : Number.POSITIVE_INFINITY)
+  const ms = at(percentile)
   const tolerance = Math.max(rateTolerance, 4 / Math.sqrt(Math.max(1, perSecondMin * seconds)))
   const holds = ms <= msMax && perSecond >= perSecondMin * (1 - tolerance)
-  return { text, holds, ms, perSecond }
+  const interval = percentileInterval(percentile, (histogram?.count ?? 0) + failed, at)
+  // A limit on the maximum is about single requests by definition.
+  const isWithinError = percentile < 100 && straddles(interval, msMax)
+  return { text, holds, ms, perSecond, ...(isWithinError && { isWithinError }) }
 }

@@ -17,6 +17,8 @@ export class ThrowawayKeys implements Connection {
   readonly stores: boolean
   private readonly names: string[] = []
   private readonly namesByKey = new Map<string, string>()
+  /** For each command template, the keys of the commands that were sent with names of their own. */
+  private readonly keysByTemplate = new Map<string, (readonly string[])[]>()
   private overflows = 0
 
   constructor(private readonly connection: Connection) {
@@ -43,9 +45,29 @@ export class ThrowawayKeys implements Connection {
   }
 
   command({ name, words, keysAt }: Command, receiver: Receiver<unknown>): void {
+    const keys = this.keysFor(
+      name,
+      keysAt.map((at) => words[at] as string),
+    )
     const sent = words.map((word) => (typeof word === 'string' ? word : truncated(word)))
-    for (const at of keysAt) sent[at] = this.nameOf(words[at] as string)
-    this.connection.command?.(new Command(name, sent, keysAt), receiver)
+    for (const [index, key] of keys?.entries() ?? []) sent[keysAt[index] as number] = this.nameOf(key)
+    const command = keys === undefined ? new Command(name, ['PING'], []) : new Command(name, sent, keysAt)
+    this.connection.command?.(command, receiver)
+  }
+
+  /**
+   * Once all names are taken, a command uses the keys of an earlier command of its template. Any other key
+   * could hold another type, or belong to another hash slot. Returns undefined if there is no such command.
+   */
+  private keysFor(template: string, keys: readonly string[]): readonly string[] | undefined {
+    const earlier = this.keysByTemplate.get(template) ?? []
+    const added = keys.filter((key) => !this.namesByKey.has(key)).length
+    if (this.names.length + added > throwawayKeysMax) return earlier[this.overflows++ % earlier.length]
+    if (added > 0 || earlier.length === 0) {
+      earlier.push(keys)
+      this.keysByTemplate.set(template, earlier)
+    }
+    return keys
   }
 
   scan(entries: number): ReturnType<Connection['scan']> {

@@ -10,7 +10,9 @@ import {
   distributionOf,
   type EncodedHistogram,
   histogramOfAll,
+  type Latencies,
   latenciesOf,
+  latenciesWithFailures,
   type Measured,
   newHistogram,
   newMeasured,
@@ -120,6 +122,7 @@ export class Totals {
       errors: sum.errors,
       errorExamples: sum.errorExamples,
       latencies: { ...Object.fromEntries(kinds), all } as LoadReport['latencies'],
+      latenciesWithFailures: this.withFailures(histogram),
       distribution: distributionOf(histogram),
       failures: sum.failures && latenciesOf(sum.failures),
       lateness: sum.lateness && latenciesOf(sum.lateness),
@@ -139,6 +142,19 @@ export class Totals {
     }
     const isSaturated = busy >= busyMax || steps?.some((step) => step.busy >= busyMax)
     return { ...report, generator: { busy, isBottleneck: isSaturated || isLate(report) } }
+  }
+
+  /** Unsent operations never got a type, so each type is charged a proportional share of them. */
+  private withFailures(all: RecordableHistogram): Record<string, Latencies> | undefined {
+    const { sum, unsent } = this
+    const failedOfAll = sum.failures?.count ?? 0
+    if (failedOfAll + unsent === 0) return undefined
+    const types = Object.keys({ ...sum.latencies, ...sum.failed }).map((type) => {
+      const [own, failed] = [sum.latencies[type] ?? newHistogram(), sum.failed[type] ?? 0]
+      const share = (own.count + failed) / (all.count + failedOfAll)
+      return [type, latenciesWithFailures(own, failed + Math.round(unsent * share))]
+    })
+    return { ...Object.fromEntries(types), all: latenciesWithFailures(all, failedOfAll + unsent) }
   }
 
   /**

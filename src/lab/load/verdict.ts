@@ -8,6 +8,7 @@ import { type Kind, kinds } from './measured.js'
 import { outageMsMax } from './outages.js'
 import { evictableKeys } from './preflight.js'
 import type { Check, LoadReport, ServerReport } from './report.js'
+import { stealWarning } from './stolen-time.js'
 
 type Judgement = Pick<LoadReport, 'verdict' | 'problems' | 'warnings'>
 type Evidence = Omit<LoadReport, keyof Judgement>
@@ -111,7 +112,7 @@ export function isLate({
   )
 }
 
-function timeWarnings({ unfinished, seconds, outages, sla, arrivals }: Evidence): string[] {
+function timeWarnings({ unfinished, seconds, outages, sla, arrivals, stolenShare }: Evidence): string[] {
   const warnings: string[] = []
   if (unfinished)
     warnings.push(`the run is unfinished: it was stopped early, after ${inSeconds(seconds * 1000)}`)
@@ -121,7 +122,14 @@ function timeWarnings({ unfinished, seconds, outages, sla, arrivals }: Evidence)
     warnings.push(
       'a closed loop sends less while the target is slow, which makes an SLA easier to meet: set --rate',
     )
-  return warnings
+  for (const { text, isWithinError, undecided } of sla) {
+    if (isWithinError && undecided === undefined)
+      warnings.push(
+        `${text} is undecided, because a few requests would change the result: use more --seconds`,
+      )
+  }
+  const stolen = stealWarning(stolenShare)
+  return stolen === undefined ? warnings : [...warnings, stolen]
 }
 
 function serverWarnings(server: ServerReport): string[] {

@@ -1,6 +1,7 @@
 // Measures requests before and during a disturbance of a cluster, such as a rebuild or a join.
 //
-// Invariant: the measurement covers the disturbance from its first second to the end of its last.
+// Invariant: the baseline starts only after the cluster has settled, and the measurement covers the
+// disturbance from its first second to the end of its last.
 
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
@@ -8,6 +9,8 @@ import type { LocalCluster } from '../../client/cluster/cluster.js'
 import { now } from '../../runtime/threads/clock.js'
 import { runLoad } from '../load/load.js'
 import type { LoadReport, Row } from '../load/report.js'
+import { needsMoreWarmUp } from '../load/warm-up.js'
+import { cpuTime } from './busy-machine.js'
 import type { Laboratory } from './lesson.js'
 import { getsAndPuts } from './setup.js'
 import type { Second } from './statistics.js'
@@ -27,10 +30,33 @@ export interface Disturbance {
   readonly ms: Millis
 }
 
-/** Sends requests at a steady rate, and calls `disturb` once it has measured the undisturbed cluster. */
+/**
+ * Decides when a cluster under a fixed request rate has settled. Compilation, compaction and repair all use
+ * CPU time, so it waits until the requests per CPU second no longer grow. It ignores latencies, because it
+ * must not select a baseline by its result.
+ */
+export class Settling {
+  private readonly efficiencies: number[] = []
+  private usedMs: Millis
+
+  constructor(private readonly cpuMs: () => Millis = () => cpuTime().own) {
+    this.usedMs = cpuMs()
+  }
+
+  /** Call it after each second, with the requests of that second. */
+  isSettledAfter(requests: number): boolean {
+    const before = this.usedMs
+    this.usedMs = this.cpuMs()
+    this.efficiencies.push(requests / (this.usedMs - before))
+    return !needsMoreWarmUp(this.efficiencies, this.efficiencies.length)
+  }
+}
+
+/** Sends requests at a steady rate, and calls `disturb` after `baselineSeconds` on the settled cluster. */
 export async function measureDisturbance(
   { isQuick, seed, signal }: Laboratory,
   target: LocalCluster,
+  baselineSeconds: number,
   disturb: () => Promise<void>,
 ): Promise<Disturbance> {
   signal.throwIfAborted()
@@ -44,9 +70,8 @@ export async function measureDisturbance(
     keys,
     seed,
     seconds: runSecondsMax,
-    warmUpSeconds: 2,
+    warmUpSeconds: 0,
     onRow: (row, latencies) => {
-      if (row.second < 0) return
       seconds.push({ row, latencies })
       onSecond()
     },
@@ -62,7 +87,12 @@ export async function measureDisturbance(
       throw new RingspunError('load-failed', 'the load ended before the experiment did')
   }
   try {
-    while (seconds.length < (isQuick ? 5 : 10)) await nextSecond()
+    await nextSecond()
+    const settling = new Settling()
+    do await nextSecond()
+    while (!settling.isSettledAfter(seconds.at(-1)?.row.operations ?? 0) && !isQuick)
+    seconds.length = 0
+    while (seconds.length < baselineSeconds) await nextSecond()
     const before = seconds.splice(0)
     const startedAt = now()
     await disturb()

@@ -36,6 +36,8 @@ export interface Finding {
   readonly settings: Readonly<Record<string, string | number>>
   /** Whether this run confirms the paper's claim. */
   readonly holds: boolean
+  /** Set if a single pause decided whether the claim was confirmed. `holds` is then false. */
+  readonly isUndecided?: boolean
   /** The conclusion in words, with the relevant numbers. */
   readonly verdict: string
 }

@@ -24,7 +24,8 @@ export function describeRun({ version, date, machine, isQuick, seed }: PaperRepo
 
 function summary(lessons: readonly LessonReport[]): string {
   const rows = lessons.map(({ id, title, section: number, finding, error }) => {
-    const found = error === undefined ? (finding?.holds ? 'as in the paper' : 'not reproduced') : 'failed'
+    const unconfirmed = finding?.isUndecided ? 'undecided' : 'not reproduced'
+    const found = error === undefined ? (finding?.holds ? 'as in the paper' : unconfirmed) : 'failed'
     return `<tr><td>${escaped(number)}</td><td><a href="#${escaped(id)}">${escaped(title)}</a></td><td>${found}</td></tr>`
   })
   return `<table><thead><tr><th>Section</th><th>Experiment</th><th>Result</th></tr></thead><tbody>${rows.join('')}</tbody></table>`

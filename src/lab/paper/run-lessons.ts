@@ -1,5 +1,6 @@
 // Runs the lessons in order and collects their findings. A lesson that fails does not stop the others.
 
+import { readTicks, StealMeter, stealSentence } from '../load/stolen-time.js'
 import { busyMachineNote, cpuTime } from './busy-machine.js'
 import type { Finding, Laboratory, Lesson } from './lesson.js'
 
@@ -31,6 +32,7 @@ export async function runLessons(
   laboratory: Laboratory,
   onStart: (lesson: Lesson) => void,
   timeNow = cpuTime,
+  ticksNow = readTicks,
 ): Promise<LessonReport[]> {
   const { signal } = laboratory
   const reports: LessonReport[] = []
@@ -44,15 +46,20 @@ export async function runLessons(
     onStart(lesson)
     const { run, seconds: _seconds, ...about } = lesson
     const begunAt = timeNow()
-    const busyNote = () =>
-      lesson.method === 'measured on this machine' ? busyMachineNote(begunAt, timeNow()) : ''
+    const steal = new StealMeter(ticksNow).start()
+    // Steal time can also make a lesson hold, so it is always mentioned.
+    const notes = (holds: boolean) => {
+      if (lesson.method !== 'measured on this machine') return ''
+      const stolen = stealSentence(steal.stop().share)
+      return `${holds ? '' : busyMachineNote(begunAt, timeNow())}${stolen === undefined ? '' : ` ${stolen}`}`
+    }
     try {
       const finding = await Promise.race([run(laboratory), ended])
       if (finding === undefined || signal.aborted) continue
-      const verdict = finding.holds ? finding.verdict : `${finding.verdict}${busyNote()}`
+      const verdict = `${finding.verdict}${notes(finding.holds)}`
       reports.push({ ...about, finding: { ...finding, verdict } })
     } catch (error) {
-      if (!signal.aborted) reports.push({ ...about, error: `${(error as Error).message}${busyNote()}` })
+      if (!signal.aborted) reports.push({ ...about, error: `${(error as Error).message}${notes(false)}` })
     }
   }
   return reports

@@ -2,6 +2,7 @@
 // each target.
 
 import type { Millis } from '../../base/units.js'
+import { marginOf, straddles } from '../load/sampling-error.js'
 import type { MatrixRow, QuorumMatrix } from './matrix.js'
 import { isStrict } from './settings.js'
 
@@ -32,6 +33,12 @@ export interface Choice {
   readonly nearest: readonly Nearest[]
   /** Whether the settings in `nearest` meet the other targets. */
   readonly keepsOthers: boolean
+  /**
+   * The settings that were measured too briefly to trust this choice, in order of preference. Each may be on
+   * either side of a target and is at least as preferable as `row`, or is named in `nearest` for a latency
+   * that has no upper bound.
+   */
+  readonly undecided: readonly MatrixRow[]
 }
 
 /** Measured latencies vary by more than this factor, so within it the preferred setting counts as closest. */
@@ -56,6 +63,27 @@ export function slowest({ reads, writes }: MatrixRow): Millis {
   return Math.max(reads.p999, writes.p999)
 }
 
+/** Returns the confidence interval of `slowest`. */
+export function slowestInterval({ reads, writes }: MatrixRow): readonly [Millis, Millis] {
+  const end = (at: 0 | 1) => Math.max(reads.p999Interval[at], writes.p999Interval[at])
+  return [end(0), end(1)]
+}
+
+/** Whether a longer measurement could put the setting on the other side of a target. */
+function isWithinError(
+  target: TargetName,
+  row: MatrixRow,
+  { p999Ms, stale }: Targets,
+  staleAfterMs: readonly Millis[],
+): boolean {
+  if (target === 'p999Ms') return p999Ms !== undefined && straddles(slowestInterval(row), p999Ms)
+  // Overlapping quorums are never stale, and every setting meets a target of 100%.
+  if (target === 'survive' || stale === undefined || isStrict(row) || stale.share === 1) return false
+  const share = row.stale[staleAfterMs.indexOf(stale.afterMs)] as number
+  // No sample can prove a share of 0, but one stale read disproves it.
+  return stale.share > 0 && Math.abs(share - stale.share) <= marginOf(stale.share, row.writes.count)
+}
+
 export function survivedNodes({ survived }: MatrixRow): number {
   return Math.min(survived.reads, survived.writes)
 }
@@ -69,7 +97,12 @@ export function choose({ rows, staleAfterMs }: QuorumMatrix, targets: Targets): 
     some.every((target) => distanceFrom(target, row, targets, staleAfterMs) === 0)
   const ranked = [...rows].sort(byPreference)
   const row = ranked.find((each) => meets(each, given))
-  if (row !== undefined) return { row, nearest: [], keepsOthers: true }
+  const isOpen = (each: MatrixRow, target: TargetName) => isWithinError(target, each, targets, staleAfterMs)
+  const undecided = ranked
+    .slice(0, row && ranked.indexOf(row) + 1)
+    .filter((each) => given.some((target) => isOpen(each, target)))
+    .filter((each) => given.every((target) => isOpen(each, target) || meets(each, [target])))
+  if (row !== undefined) return { row, nearest: [], keepsOthers: true, undecided }
   const nearestTo = (target: TargetName, some: readonly MatrixRow[]): readonly Nearest[] => {
     const distances = some.map((each) => distanceFrom(target, each, targets, staleAfterMs))
     const enough = nearEnough * Math.min(...distances)
@@ -83,9 +116,12 @@ export function choose({ rows, staleAfterMs }: QuorumMatrix, targets: Targets): 
       ranked.filter((each) => meets(each, others)),
     )
   })
-  return withOthers.length > 0
-    ? { row: undefined, nearest: withOthers, keepsOthers: true }
-    : { row: undefined, nearest: given.flatMap((target) => nearestTo(target, ranked)), keepsOthers: false }
+  const keepsOthers = withOthers.length > 0
+  const nearest = keepsOthers ? withOthers : given.flatMap((target) => nearestTo(target, ranked))
+  const unbounded = nearest.flatMap(({ wish, row: each }) =>
+    wish === 'p999Ms' && !Number.isFinite(slowestInterval(each)[1]) ? each : [],
+  )
+  return { row: undefined, nearest, keepsOthers, undecided: [...new Set([...undecided, ...unbounded])] }
 }
 
 /**

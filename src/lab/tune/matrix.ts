@@ -5,6 +5,9 @@
 import { availableParallelism } from 'node:os'
 import type { Millis } from '../../base/units.js'
 import type { Conflicts } from '../../core/versions/object.js'
+import { now } from '../../runtime/threads/clock.js'
+import { rotated } from '../load/rotation.js'
+import { needsMoreWarmUp } from '../load/warm-up.js'
 import { type Latencies, latenciesOf } from './latencies.js'
 import { MeasuredCluster, readAfterMs } from './measured-cluster.js'
 import {
@@ -15,6 +18,7 @@ import {
   putsWith,
   settingsToMeasure,
   shareAbove,
+  type WriteSetting,
 } from './predict.js'
 import { copiesOf, type Setting, type Survived, settingsOf, survivedBy } from './settings.js'
 
@@ -64,6 +68,8 @@ export interface MatrixOptions {
   readonly conflicts?: Conflicts | undefined
   /** The total measuring time in milliseconds. */
   readonly durationMs: Millis
+  /** The limit for the warm-up before the measurement, which ends earlier if the throughput is steady. */
+  readonly warmUpMsMax?: Millis | undefined
   /** Called with the completed fraction, from 0 to 1. */
   readonly progress?: ((done: number) => void) | undefined
 }
@@ -71,53 +77,100 @@ export interface MatrixOptions {
 /** Measurements per setting. The settings alternate, because other programs may load the machine. */
 export const rounds = 3
 
+/** The longest pass of the warm-up through all settings. */
+const warmUpPassMs: Millis = 1_000
+
 /** Opens a cluster, measures it and closes it. */
 export async function quorumMatrix(options: MatrixOptions): Promise<QuorumMatrix> {
   const { dir, nodes, conflicts = 'last-write-wins' } = options
   const cluster = await MeasuredCluster.open(dir, nodes, conflicts)
   try {
-    return await measureMatrix(cluster, options, readAfterMs)
+    const samples = new MatrixSamples(cluster)
+    await samples.measureAll(options)
+    return samples.matrix(readAfterMs)
   } finally {
     await cluster.close()
   }
 }
 
-/** `staleAfterMs` has the times after an acknowledgement for which staleness is predicted. */
-export async function measureMatrix(
-  cluster: MeasuredCluster,
-  { durationMs, progress }: Pick<MatrixOptions, 'durationMs' | 'progress'>,
-  staleAfterMs: readonly Millis[],
-): Promise<QuorumMatrix> {
-  const { nodes, conflicts, warnings } = cluster
-  const copies = copiesOf(nodes)
-  for (const n of copies) await cluster.prepare(n)
-  const chosen = settingsToMeasure(copies, conflicts)
-  const puts: PutTiming[][] = chosen.map(() => [])
-  const gets = copies.map((n) => Array.from({ length: n }, (): Millis[] => []))
-  let failures = 0
-  for (let run = 0; run < rounds * chosen.length; run++) {
-    const at = run % chosen.length
-    const setting = chosen[at] as MeasuredPuts
-    const r = setting.n - setting.w + 1
-    const measured = await cluster.measure({ ...setting, r }, durationMs / rounds / chosen.length)
-    for (const put of measured.puts.values()) puts[at]?.push(put)
-    for (const [r, some] of measured.gets.entries()) for (const ms of some) gets[setting.n - 1]?.[r]?.push(ms)
-    failures += measured.failures
-    progress?.((run + 1) / rounds / chosen.length)
+/** The requests that have been measured so far, from which the matrix is computed. */
+export class MatrixSamples {
+  private readonly measured: (WriteSetting & { readonly puts: PutTiming[] })[] = []
+  /** The latencies of the gets, indexed by n - 1 and r - 1. */
+  private readonly gets: Millis[][][]
+  private failures = 0
+
+  constructor(private readonly cluster: MeasuredCluster) {
+    this.gets = copiesOf(cluster.nodes).map((n) => Array.from({ length: n }, () => []))
   }
-  const measured = chosen.map((setting, at) => ({ ...setting, puts: puts[at] as PutTiming[] }))
-  return {
-    nodes,
-    cores: availableParallelism(),
-    conflicts,
-    staleAfterMs,
-    puts: puts.reduce((sum, some) => sum + some.length, 0),
-    gets: gets.flat().reduce((sum, some) => sum + some.length, 0),
-    failures,
-    warnings,
-    oneWay: oneWayOf(measured),
-    rows: rowsOf(nodes, measured, gets, staleAfterMs, conflicts),
+
+  /** Warms the cluster up, and measures the settings from which all others can be predicted. */
+  async measureAll({
+    durationMs,
+    warmUpMsMax = 0,
+    progress,
+  }: Omit<MatrixOptions, 'dir' | 'nodes'>): Promise<void> {
+    const copies = copiesOf(this.cluster.nodes)
+    for (const n of copies) await this.cluster.prepare(n)
+    const chosen = settingsToMeasure(copies, this.cluster.conflicts)
+    await this.warmUp(chosen, warmUpMsMax, () => progress?.(0))
+    const order = Array.from({ length: rounds }, (_, round) =>
+      rotated(chosen, Math.floor((round * chosen.length) / rounds)),
+    ).flat()
+    for (const [done, setting] of order.entries()) {
+      await this.measure(setting, durationMs / order.length)
+      progress?.((done + 1) / order.length)
+    }
   }
+
+  private async warmUp(settings: readonly WriteSetting[], msMax: Millis, onStep: () => void): Promise<void> {
+    const startedAt = now()
+    const ms = Math.min(warmUpPassMs, msMax) / settings.length
+    const rates: number[] = []
+    while (now() - startedAt < msMax && needsMoreWarmUp(rates, (now() - startedAt) / 1000)) {
+      let puts = 0
+      for (const setting of settings) {
+        onStep()
+        puts += (await this.cluster.measure(withOverlappingReads(setting), ms)).puts.size
+      }
+      rates.push(puts)
+    }
+  }
+
+  /** Adds requests with one setting. Its row is then measured, even if it was predicted before. */
+  async measure({ n, w, dw }: WriteSetting, ms: Millis): Promise<void> {
+    const { puts, gets, failures } = await this.cluster.measure(withOverlappingReads({ n, w, dw }), ms)
+    let own = this.measured.find((each) => each.n === n && each.w === w && each.dw === dw)
+    if (own === undefined) {
+      own = { n, w, dw, puts: [] }
+      this.measured.push(own)
+    }
+    for (const put of puts.values()) own.puts.push(put)
+    for (const [at, some] of gets.entries()) for (const each of some) this.gets[n - 1]?.[at]?.push(each)
+    this.failures += failures
+  }
+
+  /** `staleAfterMs` has the times after an acknowledgement for which staleness is predicted. */
+  matrix(staleAfterMs: readonly Millis[]): QuorumMatrix {
+    const { measured, gets, failures } = this
+    const { nodes, conflicts, warnings } = this.cluster
+    return {
+      nodes,
+      cores: availableParallelism(),
+      conflicts,
+      staleAfterMs,
+      puts: measured.reduce((sum, { puts }) => sum + puts.length, 0),
+      gets: gets.flat().reduce((sum, some) => sum + some.length, 0),
+      failures,
+      warnings,
+      oneWay: oneWayOf(measured),
+      rows: rowsOf(nodes, measured, gets, staleAfterMs, conflicts),
+    }
+  }
+}
+
+function withOverlappingReads({ n, w, dw }: WriteSetting): Setting {
+  return { n, r: n - w + 1, w, dw }
 }
 
 /** A put needs w acknowledgements, so the return trip is measured from the w-th replica to store it. */
@@ -139,7 +192,7 @@ function rowsOf(
   staleAfterMs: readonly Millis[],
   conflicts: Conflicts,
 ): readonly MatrixRow[] {
-  const reads = gets.map((byR) => byR.map(latenciesOf))
+  const reads = gets.map((byR) => byR.map((some) => latenciesOf(some)))
   const known = new Map<string, { puts: readonly PutTiming[]; isMeasured: boolean; writes: Latencies }>()
   return settingsOf(nodes).map((setting) => {
     const { n, r, w, dw } = setting
@@ -147,7 +200,8 @@ function rowsOf(
     let written = known.get(name)
     if (written === undefined) {
       const predicted = putsWith(setting, measured, conflicts)
-      written = { ...predicted, writes: latenciesOf(predicted.puts.map(({ acknowledged }) => acknowledged)) }
+      const times = predicted.puts.map(({ acknowledged }) => acknowledged)
+      written = { ...predicted, writes: latenciesOf(times, predicted.count) }
       known.set(name, written)
     }
     const { puts, isMeasured, writes } = written

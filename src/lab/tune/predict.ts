@@ -14,7 +14,7 @@ import type { Millis } from '../../base/units.js'
 import type { Conflicts } from '../../core/versions/object.js'
 import type { Setting } from './settings.js'
 
-type WriteSetting = Omit<Setting, 'r'>
+export type WriteSetting = Omit<Setting, 'r'>
 
 /** The timing of one put, in milliseconds since its start. */
 export interface PutTiming {
@@ -61,6 +61,8 @@ export function settingsToMeasure(copies: readonly number[], conflicts: Conflict
 interface PredictedPuts {
   readonly puts: readonly PutTiming[]
   readonly isMeasured: boolean
+  /** The size of the smallest measurement that `puts` is derived from. */
+  readonly count: number
 }
 
 export function putsWith(
@@ -70,7 +72,7 @@ export function putsWith(
 ): PredictedPuts {
   const { n, w, dw } = setting
   const same = measured.find((each) => each.n === n && each.w === w && each.dw === dw)
-  if (same !== undefined) return { puts: same.puts, isMeasured: true }
+  if (same !== undefined) return { puts: same.puts, isMeasured: true, count: same.puts.length }
   const route = routeOf(setting, conflicts)
   const near = measured.find((each) => each.n === n && each.dw === 0 && routeOf(each, conflicts) === route)
   const sameDw = measured.filter((each) => each.dw === dw)
@@ -84,7 +86,11 @@ export function putsWith(
     const fsynced = dw === 0 ? 0 : (durable.puts[index % durable.puts.length]?.acknowledged ?? 0)
     return { stored, acknowledged: Math.max(put.acknowledged + longer, fsynced) }
   })
-  return { puts, isMeasured: false }
+  return {
+    puts,
+    isMeasured: false,
+    count: Math.min(puts.length, dw === 0 ? puts.length : durable.puts.length),
+  }
 }
 
 export function inOrder(times: readonly Millis[]): readonly Millis[] {

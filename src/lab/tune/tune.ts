@@ -2,16 +2,22 @@
 // of every setting, chooses one, and then measures staleness to check the forecast.
 
 import type { Millis } from '../../base/units.js'
+import { now } from '../../runtime/threads/clock.js'
+import { StealMeter } from '../load/stolen-time.js'
 import { checkOf, type StalenessCheck } from './check.js'
 import { type Choice, choose, type Targets } from './choose.js'
 import { type ForecastCheck, withForecast } from './forecast.js'
-import { type MatrixOptions, measureMatrix, type QuorumMatrix, rounds } from './matrix.js'
+import { type MatrixOptions, MatrixSamples, type QuorumMatrix, rounds } from './matrix.js'
 import { type Measured, MeasuredCluster, readAfterMs } from './measured-cluster.js'
 import { isSameSetting, isStrict, type Setting } from './settings.js'
 
 interface TuneOptions extends MatrixOptions {
   /** The targets. `ringspun tune --json` prints them under the same name. */
   readonly wishes: Targets
+  /** How much longer to measure while the choice is undecided. */
+  readonly extraMsMax?: Millis | undefined
+  /** Called before each further measurement of an undecided setting. */
+  readonly onUndecided?: ((setting: Setting, msLeft: Millis) => void) | undefined
 }
 
 export interface TuneReport {
@@ -19,10 +25,17 @@ export interface TuneReport {
   readonly choice: Choice
   /** The staleness checks for the chosen setting, and for those with n = 3 whose quorums do not overlap. */
   readonly checks: readonly ForecastCheck[]
+  /** The fraction of this machine's CPU time that the hypervisor withheld, or 0 if that is unknown. */
+  readonly stolenShare: number
 }
 
 /** The fraction of the time that is spent on the matrix. The checks get the rest. */
 const matrixShare = 0.6
+/** The choice is reconsidered after each further measurement of this length. */
+const extraStepMs: Millis = 3_000
+
+/** A setting is not measured further once it has this many puts. */
+const putsMax = 30_000
 
 const partialQuorums: readonly Setting[] = [
   { n: 3, r: 1, w: 1, dw: 0 },
@@ -31,16 +44,17 @@ const partialQuorums: readonly Setting[] = [
 ]
 
 export async function tune(options: TuneOptions): Promise<TuneReport> {
-  const { dir, nodes, conflicts = 'last-write-wins', wishes: targets, durationMs, progress } = options
-  const staleAfterMs = withTime(readAfterMs, targets.stale?.afterMs)
+  const { dir, nodes, conflicts = 'last-write-wins', durationMs, warmUpMsMax, progress } = options
   const cluster = await MeasuredCluster.open(dir, nodes, conflicts)
   try {
-    const matrix = await measureMatrix(
-      cluster,
-      { durationMs: durationMs * matrixShare, progress: (done) => progress?.(done * matrixShare) },
-      staleAfterMs,
-    )
-    const choice = choose(matrix, targets)
+    const steal = new StealMeter().start()
+    const samples = new MatrixSamples(cluster)
+    await samples.measureAll({
+      durationMs: durationMs * matrixShare,
+      warmUpMsMax,
+      progress: (done) => progress?.(done * matrixShare),
+    })
+    const { matrix, choice } = await decide(samples, options)
     const settings = settingsToCheck(matrix.nodes, choice)
     const runs = settings.map((): Measured[] => [])
     const ms = (durationMs * (1 - matrixShare)) / settings.length / rounds
@@ -52,9 +66,30 @@ export async function tune(options: TuneOptions): Promise<TuneReport> {
     const checks = settings.map((setting, at) =>
       withForecast(checkOf(setting, runs[at] as Measured[]), matrix),
     )
-    return { matrix, choice, checks }
+    return { matrix, choice, checks, stolenShare: steal.stop().share }
   } finally {
     await cluster.close()
+  }
+}
+
+/** Spends the extra time on the settings that can still change the choice, the most preferable first. */
+export async function decide(
+  samples: Pick<MatrixSamples, 'measure' | 'matrix'>,
+  {
+    wishes: targets,
+    extraMsMax = 0,
+    onUndecided,
+  }: Pick<TuneOptions, 'wishes' | 'extraMsMax' | 'onUndecided'>,
+): Promise<Pick<TuneReport, 'matrix' | 'choice'>> {
+  const staleAfterMs = withTime(readAfterMs, targets.stale?.afterMs)
+  for (const until = now() + extraMsMax; ; ) {
+    const matrix = samples.matrix(staleAfterMs)
+    const choice = choose(matrix, targets)
+    // A setting whose latency equals the target stays undecided, and must not use up the time of the others.
+    const next = choice.undecided.find(({ writes }) => writes.count < putsMax)
+    if (next === undefined || now() >= until) return { matrix, choice }
+    onUndecided?.(next, until - now())
+    await samples.measure(next, extraStepMs)
   }
 }
 

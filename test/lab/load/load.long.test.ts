@@ -144,12 +144,13 @@ describe('a server on loopback', () => {
     await connection.say('SET', 'load:of:others', 'stays')
     const server = `redis://127.0.0.1:${serving.port}`
     const reports = await runByTurns([
-      { ...short, target: server, events: ['100ms kill node 1', '200ms stall node 2 for 10ms'] },
+      { ...short, target: server, events: ['100ms kill node 1 for 500ms', '200ms stall node 2 for 10ms'] },
       { ...short, target: 'empty:' },
       { ...short, target: server, workload: 'cart', inFlight: 4 },
     ])
     expect(reports.map(({ problems }) => problems)).toEqual([[], [], []])
     expect(reports.map(({ check }) => check?.lost)).toEqual([0, undefined, 0])
+    expect(reports[0].events[0].lastedMs).toBeGreaterThanOrEqual(500)
     expect(reports[2].check.writes).toBeGreaterThan(0)
     expect(await connection.say('KEYS', '*')).toEqual(['load:of:others'])
     await serving.end('SIGTERM')
@@ -322,6 +323,7 @@ describe('the command', () => {
     expect(run('--sla', 'get:p0.1=0ms').status).toBe(1)
     expectRefused(run('--thread', '2'), 64, /did you mean --threads/)
     expectRefused(run('--event', '100ms kill node 1'), 64, /empty: has no nodes/)
+    expectRefused(run('--n', '3', '--w=2'), 64, "set it in the target: --target 'cluster:?n=3&w=2'")
     expectRefused(run('--seconds', '-1'), 64, /--seconds/)
   })
 })

@@ -39,6 +39,7 @@ describe('rates', () => {
 describe('events', () => {
   it.each([
     ['10s kill node 2', 10_000, { type: 'kill', node: 2 }],
+    ['10s kill node 2 for 5s', 10_000, { type: 'kill', node: 2, ms: 5_000 }],
     ['500ms wipe 3', 500, { type: 'wipe', node: 3 }],
     ['1.5s stall node 1 for 200ms', 1_500, { type: 'stall', node: 1, ms: 200 }],
     ['1m isolate node 4', 60_000, { type: 'isolate', node: 4, ms: undefined }],
@@ -56,6 +57,8 @@ describe('events', () => {
     ['10s kill node two', /cannot be followed by "node two"/],
     ['10s join 0 nodes', /cannot be followed/],
     ['10s wipe 2 for 5s', /cannot be followed/],
+    ['10s kill 2 for 0s', /a kill must last from 1ms to 600s/],
+    ['10s stall 2 for 11m', /a stall must last from 1ms to 600s/],
   ])('refuses %j', (text, reason) => expect(() => parseEvent(text)).toThrow(refused(reason)))
 
   it('may only name nodes that the cluster has at that time', () => {

@@ -129,3 +129,11 @@ describe.runIf(hasRedis)('a real Redis', () => {
     expect([await from.dbsize(), await to.dbsize()]).toEqual([0, 0])
   })
 })
+
+test.skipIf(!hasRedis)('a run with more connections than the server allows says to use fewer', async () => {
+  const target = `unix://${(await startRedis('--maxclients', '4')).path}`
+  await expect(runLoad({ target, connections: 8, requests: 10, keys: 10 })).rejects.toMatchObject({
+    code: 'server-unreachable',
+    remedy: expect.stringContaining('lower --connections or --threads'),
+  })
+})

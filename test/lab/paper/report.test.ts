@@ -27,14 +27,19 @@ const lessons = [
  * Returns the verdicts when this process and others use `own` and `others` ms of CPU time per second, on two
  * CPUs.
  */
-async function saidWith(own: number, others: number): Promise<string[]> {
+async function saidWith(own: number, others: number, stolenShare = 0): Promise<string[]> {
   let second = 0
   const timeNow = (): CpuTime => {
     const busy = (own + others) * second
     return { busy, idle: 2_000 * second - busy, own: own * second++ }
   }
   const laboratory = { isQuick: true, seed: 1, signal: new AbortController().signal, directory: () => '' }
-  const reports = await runLessons(lessons, laboratory, () => {}, timeNow)
+  let total = 0
+  const ticksNow = () => {
+    total += 1_000
+    return { stolen: stolenShare * total, total }
+  }
+  const reports = await runLessons(lessons, laboratory, () => {}, timeNow, ticksNow)
   return reports.map(({ finding, error }) => finding?.verdict ?? (error as string))
 }
 
@@ -51,4 +56,14 @@ test('a measured experiment that fails on a busy machine reports that the machin
 
 test('the CPU time of the experiment itself does not count as a busy machine', async () => {
   expect(await saidWith(1_900, 100)).toEqual(['It holds.', late.verdict, 'no answer.', late.verdict])
+})
+
+test('a measured experiment mentions steal time, even if it holds', async () => {
+  const said = await saidWith(1_000, 0, 0.25)
+  expect(said.map((text) => text.includes(' The hypervisor withheld 25 %'))).toEqual([
+    true,
+    true,
+    true,
+    false,
+  ])
 })

@@ -2,7 +2,9 @@
 
 import { describe, expect, test } from 'vitest'
 import { distributionOf, latenciesOf, newHistogram, recordMillis } from '../../../dist/lab/load/measured.js'
+import { Settling } from '../../../dist/lab/paper/disturbance.js'
 import { comparisonRows } from '../../../dist/lab/paper/format.js'
+import { decided, measurementOf } from '../../../dist/lab/paper/pauses.js'
 import {
   p999Of,
   type Second,
@@ -126,4 +128,40 @@ describe('a verdict', () => {
     expect(holds).toBe(false)
     expect(verdict).toContain('Keys missing an acknowledged write: 3.')
   })
+})
+
+describe('a claim about p99.9', () => {
+  const calm: number[] = Array(1_000).fill(1)
+  const paused = [...calm.slice(50), ...Array(50).fill(50)]
+  const runWith = (pauses: readonly number[]) =>
+    measurementOf(Array.from({ length: 10 }, (_, at) => secondOf(at, pauses.includes(at) ? paused : calm)))
+
+  test.each([
+    [[], [], true, undefined],
+    [[], [9], false, true],
+    [[], [3, 4], false, true],
+    [[], [1, 7], false, undefined],
+    [[0], [1, 7], false, true],
+  ])(
+    'with pauses %j before and %j during a fault holds: %s, is undecided: %s',
+    (one, other, holds, isUndecided) => {
+      const [before, during] = [runWith(one), runWith(other)]
+      const found = decided([before, during], (of) => of(during).p999 <= 1.5 * of(before).p999, 'It is slow.')
+      expect([found.holds, found.isUndecided]).toEqual([holds, isUndecided])
+      expect(found.verdict.includes('undecided')).toBe(isUndecided === true)
+    },
+  )
+})
+
+test('a baseline waits until the CPU time per request stops falling, but not for ever', () => {
+  const secondsToSettle = (cpuMsIn: (second: number) => number) => {
+    let [second, used] = [0, 0]
+    const settling = new Settling(() => used)
+    do used += cpuMsIn(second++)
+    while (!settling.isSettledAfter(1_000))
+    return second
+  }
+  expect(secondsToSettle(() => 500)).toBe(10)
+  expect(secondsToSettle((second) => (second < 8 ? 1_500 : 500))).toBe(18)
+  expect(secondsToSettle((second) => 2_000 * 0.9 ** second)).toBe(29)
 })

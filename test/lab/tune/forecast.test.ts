@@ -4,7 +4,7 @@ import { expect, it } from 'vitest'
 import { renderReport } from '../../../dist/cli/lab/tune-report.js'
 import { choose } from '../../../dist/lab/tune/choose.js'
 import { withForecast } from '../../../dist/lab/tune/forecast.js'
-import { measureMatrix } from '../../../dist/lab/tune/matrix.js'
+import { MatrixSamples } from '../../../dist/lab/tune/matrix.js'
 
 /** Replicas store a put after 1 ms, but the first replica needs 3 ms and 9 ms for two of ten puts. */
 const cluster = {
@@ -21,7 +21,9 @@ const cluster = {
   },
 }
 const disk = { dir: '/data', isInMemory: false }
-const matrix = await measureMatrix(cluster, { durationMs: 1_000 }, [0, 5, 10])
+const samples = new MatrixSamples(cluster)
+await samples.measureAll({ durationMs: 1_000 })
+const matrix = samples.matrix([0, 5, 10])
 
 it.each([
   [1, 2, [0.2, 0.1, 0]],

@@ -56,7 +56,7 @@ describe('predicted puts', () => {
   ]
 
   it('are the measured puts if the setting was measured', () => {
-    expect(putsWith({ n: 3, w: 2, dw: 0 }, measured, lastWins)).toEqual({ puts, isMeasured: true })
+    expect(putsWith({ n: 3, w: 2, dw: 0 }, measured, lastWins)).toEqual({ puts, isMeasured: true, count: 2 })
   })
 
   it('wait for the w-th replica', () => {

@@ -5,7 +5,7 @@ import type { MatrixRow, QuorumMatrix } from '../../../dist/lab/tune/matrix.js'
 import { isStrict, settingsOf, survivedBy } from '../../../dist/lab/tune/settings.js'
 
 const nodes = 4
-const all = (ms: number) => ({ p50: ms, p99: ms, p999: ms })
+const all = (ms: number) => ({ p50: ms, p99: ms, p999: ms, count: 100_000, p999Interval: [ms, ms] as const })
 const rows = settingsOf(nodes).map((setting): MatrixRow => {
   const { n, r, w, dw } = setting
   const stale = isStrict(setting) ? 0 : (n - w) / 10

@@ -11,6 +11,7 @@ import type {
   ClusterHandle,
   ClusterOptions,
 } from '../../../client/api/api.js'
+import type { NodeStatus } from '../../../client/api/reports.js'
 import type { RedisAddress } from '../../../redis-client/address.js'
 import type { Receiver } from '../../../redis-client/pipe.js'
 import type { Action, LoadEvent } from '../events.js'
@@ -186,6 +187,10 @@ export interface Target {
   /** Rejects events that this target cannot execute. */
   checkEvents(events: readonly LoadEvent[]): Promise<void>
   act(action: Action): Promise<void>
+  /** Returns the state of each node. Call it only after an event, like `isChanging`. */
+  nodes(): Promise<readonly Pick<NodeStatus, 'node' | 'state' | 'complete'>[]>
+  /** Whether partitions are moving because of a membership change. */
+  isChanging(): Promise<boolean>
   close(): Promise<void>
 }
 

@@ -39,5 +39,7 @@ export const emptyTarget: Target = {
     throw optionError('events', 'events need a cluster: empty: has no nodes')
   },
   act: async () => {},
+  nodes: async () => [],
+  isChanging: async () => false,
   close: async () => {},
 }

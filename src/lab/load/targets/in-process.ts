@@ -13,6 +13,7 @@ import type {
   Cluster,
   ClusterOptions,
 } from '../../../client/api/api.js'
+import type { LocalFaults } from '../../../client/operator/faults.js'
 import type { Receiver } from '../../../redis-client/pipe.js'
 import { now, threadClock } from '../../../runtime/threads/clock.js'
 import { type Action, checkEvents } from '../events.js'
@@ -196,6 +197,8 @@ export function targetOfCluster(cluster: Cluster | AttachedCluster, name: string
       observe()
       if (own !== undefined) await act(own, action)
     },
+    nodes: async () => cluster.status().nodes,
+    isChanging: async () => own?.admin.transfers().isChanging === true,
     close: async () => {},
   }
 }
@@ -221,7 +224,7 @@ function observerOf(cluster: AttachedCluster): () => Observations {
 async function act({ admin, faults }: Cluster, action: Action): Promise<void> {
   switch (action.type) {
     case 'kill':
-      return faults.kill(action.node)
+      return (faults as LocalFaults).kill(action.node, action.ms)
     case 'wipe':
       return faults.wipe(action.node)
     case 'stall':

@@ -1,43 +1,35 @@
 // The values that workloads write. They are cheap to produce, because each is a view into one block of
-// random, incompressible bytes. The generator marks only copies, so the block never changes.
+// random bytes. The generator marks only copies, so the block never changes.
+//
+// Invariant: each value starts where the previous one ended, so bytes repeat only after a whole block. A
+// store cannot compress the values unless its window is that large.
 
 import type { Random } from '../../../base/random.js'
 
 const blockBytes = 1024 * 1024
-/** The number of start offsets in the block for each value size, so that values in one store page differ. */
-const places = 16
-/** Views of larger values are not cached: creating a view is negligible compared with copying the value. */
-const cachedBytesMax = 4096
+/** The number of start offsets. It is a prime, so values of any one size use them all before they repeat. */
+const offsets = 1_048_573
 
 export class Values {
-  private block: Uint8Array = new Uint8Array(0)
-  /** The cached views, indexed by size and then by offset. */
-  private readonly views = new Array<Uint8Array[] | undefined>(cachedBytesMax + 1)
-  private turn = 0
+  private block: ArrayBufferLike = new ArrayBuffer(0)
+  /** The size of the largest value that fits into the block at every offset. */
+  private bytesMax = -1
+  private offset = 0
 
   constructor(private readonly random: Random) {}
 
   /** Returns a value of the given size. */
   next(bytes: number): Uint8Array {
-    this.turn = (this.turn + 1) % places
-    if (bytes > cachedBytesMax) return this.viewAt(this.turn, bytes)
-    let views = this.views[bytes]
-    if (views === undefined) {
-      views = Array.from({ length: places }, (_, place) => this.viewAt(place, bytes))
-      this.views[bytes] = views
-    }
-    return views[this.turn] as Uint8Array
+    if (bytes > this.bytesMax) this.renewBlock(2 * bytes)
+    const { offset } = this
+    this.offset = (offset + (bytes % offsets || 1)) % offsets
+    return new Uint8Array(this.block, offset, bytes)
   }
 
-  private viewAt(place: number, bytes: number): Uint8Array {
-    const step = Math.floor(blockBytes / places)
-    if (this.block.length < blockBytes + bytes) this.block = this.randomBlock(blockBytes + 2 * bytes)
-    return this.block.subarray(place * step, place * step + bytes)
-  }
-
-  private randomBlock(bytes: number): Uint8Array {
-    const words = new Uint32Array(Math.ceil(bytes / 4))
+  private renewBlock(bytesMax: number): void {
+    const words = new Uint32Array(Math.ceil((blockBytes + bytesMax) / 4))
     for (let i = 0; i < words.length; i++) words[i] = this.random() * 0x1_0000_0000
-    return new Uint8Array(words.buffer)
+    this.block = words.buffer
+    this.bytesMax = bytesMax
   }
 }

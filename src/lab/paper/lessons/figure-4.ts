@@ -1,32 +1,23 @@
 // Figure 4: the mean and p99.9 latencies of reads and writes while the load rises and falls over a day. The
 // day is compressed into a minute or two.
 
-import { runLoad } from '../../load/load.js'
-import type { OnRow } from '../../load/options.js'
-import type { LoadReport } from '../../load/report.js'
 import type { WorkloadKind } from '../../load/workload.js'
 import { rounded } from '../format.js'
 import { type Finding, type Lesson, qualified } from '../lesson.js'
+import { decided } from '../pauses.js'
+import { type RecordedRun, recordByTurns } from '../recorded-runs.js'
 import { line, loadLine } from '../series.js'
-import { gets, puts, withCluster } from '../setup.js'
-import {
-  medianOf,
-  type Second,
-  summarizeRun,
-  typicalMean,
-  type Window,
-  windowRequests,
-  windowsOf,
-} from '../statistics.js'
+import { gets, getsAndPuts, puts, withCluster } from '../setup.js'
+import { medianOf, typicalMean, type Window, windowRequests, windowsOf } from '../statistics.js'
 import { judged } from '../trouble.js'
+import { leadInSeconds, warmUp } from '../warm-up.js'
 
 /** The peak rate of reads, and also of writes. At night, the rate is an eighth of this. */
 const peakPerSecond = 2_000
 const troughPerSecond = peakPerSecond / 8
 const keys = 5_000
 
-interface Day {
-  readonly report: LoadReport
+interface Day extends RecordedRun {
   /** Seconds are merged into windows, because one second at night has too few requests for a p99.9. */
   readonly windows: readonly Window[]
 }
@@ -37,21 +28,26 @@ export const figure4: Lesson = {
   title: 'Latencies during a day',
   question: 'How much higher is the p99.9 latency than the mean?',
   method: 'measured on this machine',
-  seconds: { quick: 25, whole: 110 },
+  seconds: { quick: 25, whole: 125 },
   run: (laboratory) =>
     withCluster(laboratory, async (target) => {
       const { isQuick, seed, signal } = laboratory
       const seconds = isQuick ? 20 : 96
       const rate = { type: 'sine', low: troughPerSecond, high: peakPerSecond } as const
-      const shared = { target, arrivals: { rate }, seconds, warmUpSeconds: 2, keys, seed, signal }
+      const shared = {
+        target,
+        arrivals: { rate },
+        seconds,
+        warmUpSeconds: leadInSeconds(laboratory),
+        keys,
+        seed,
+        signal,
+      }
+      await warmUp(laboratory, target, getsAndPuts)
       // Reads and writes run concurrently, so they share the nodes.
       const measure = async (workload: WorkloadKind): Promise<Day> => {
-        const all: Second[] = []
-        const onRow: OnRow = (row, latencies) => {
-          if (row.second >= 0) all.push({ row, latencies })
-        }
-        const report = await runLoad({ ...shared, workload, onRow })
-        return { report, windows: windowsOf(all) }
+        const [run] = (await recordByTurns([{ ...shared, workload }])) as [RecordedRun]
+        return { ...run, windows: windowsOf(run.seconds) }
       }
       const [reads, writes] = await Promise.all([measure(gets), measure(puts)])
       return judged(findingOf(reads, writes, seconds), [reads.report, writes.report])
@@ -70,14 +66,13 @@ function findingOf(reads: Day, writes: Day, seconds: number): Finding {
     p999: medianOf(windows.map(({ p999 }) => p999)),
   })
   const [typicalGet, typicalPut] = [typical(reads), typical(writes)]
-  const [get, put] = [summarizeRun(reads.report), summarizeRun(writes.report)]
+  const [get, put] = [reads.all, writes.all]
   const hour = (second: number) => ((second + 0.5) * 24) / seconds
   const slowest = ({ windows }: Day) => windows.map(({ second, p999 }) => [hour(second), p999] as const)
   const means = ({ report }: Day) =>
     report.rows.flatMap(({ second, latencies: { count, mean } }) =>
       count > 0 ? [[hour(second), mean] as const] : [],
     )
-  const holds = put.mean > get.mean && put.p999 > 4 * put.mean
   return {
     compared: [
       ...qualified('median window', [
@@ -125,7 +120,10 @@ function findingOf(reads: Day, writes: Day, seconds: number): Finding {
       '(n, r, w)': '(3, 2, 2), one replica on disk before the acknowledgement',
       'p99.9': `over all requests; in the plot, over windows of at least ${windowRequests.toLocaleString('en')} requests`,
     },
-    holds,
-    verdict: `The p99.9 latency of all writes is ${rounded(put.p999 / put.mean)} times their mean, and the slowest write took ${rounded(put.slowest)} ms. On average, a write takes ${rounded(put.mean)} ms, and a read ${rounded(get.mean)} ms.`,
+    ...decided(
+      [reads, writes],
+      (of) => of(writes).mean > of(reads).mean && of(writes).p999 > 4 * of(writes).mean,
+      `The p99.9 latency of all writes is ${rounded(put.p999 / put.mean)} times their mean, and the slowest write took ${rounded(put.slowest)} ms. On average, a write takes ${rounded(put.mean)} ms, and a read ${rounded(get.mean)} ms.`,
+    ),
   }
 }

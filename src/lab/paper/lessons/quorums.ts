@@ -2,13 +2,21 @@
 // stale reads is predicted from them (src/lab/tune), and availability is tested in the simulator.
 
 import type { NodeId } from '../../../base/units.js'
+import { warmUpSecondsMax } from '../../load/warm-up.js'
 import type { SimRequest } from '../../sim/client.js'
 import type { SimNode } from '../../sim/node.js'
 import { World } from '../../sim/world.js'
 import { type MatrixRow, quorumMatrix } from '../../tune/matrix.js'
 import { isStrict } from '../../tune/settings.js'
 import { amount } from '../format.js'
-import type { Finding, Laboratory, Lesson, Table } from '../lesson.js'
+import {
+  type Compared,
+  type Finding,
+  type Laboratory,
+  type Lesson,
+  qualified,
+  type Table,
+} from '../lesson.js'
 import { pause } from '../setup.js'
 import { troubleIn } from '../trouble.js'
 
@@ -22,15 +30,16 @@ export const quorums: Lesson = {
   title: 'n, r and w',
   question: 'How do n, r and w affect latency, staleness and availability?',
   method: 'measured on this machine',
-  seconds: { quick: 12, whole: 70 },
+  seconds: { quick: 12, whole: 95 },
   run: async (laboratory) => {
     const { isQuick, signal } = laboratory
     const available = await availabilities(laboratory)
-    const durationMs = isQuick ? 8_000 : 60_000
+    const [warmUpMsMax, durationMs] = isQuick ? [500, 6_000] : [1_000 * warmUpSecondsMax, 60_000]
     const { rows, cores, puts, gets, failures } = await quorumMatrix({
       dir: laboratory.directory(),
       nodes,
       durationMs,
+      warmUpMsMax,
       progress: () => signal.throwIfAborted(),
     })
     // Only dw = 0 is used, because the disk would take longer than the other replicas and hide the
@@ -53,13 +62,16 @@ function findingOf(rows: readonly MatrixRow[], available: readonly Availability[
     Math.max(
       ...available.filter((one) => one.r === r && one.w === w && one[kind] === 1).map(({ down }) => down),
     )
+  const predicted = rows.filter(({ r, isMeasured }) => r === 1 && !isMeasured).map(({ w }) => w)
   const names = Array.from({ length: n }, (_, index) => String(index + 1))
   return {
     compared: [
-      { name: 'reads that miss the latest write, (3, 2, 2)', unit: '%', ours: missed(rowOf(2, 2)) },
-      { name: `stale reads with the worst setting, ${worstName}`, unit: '%', ours: missed(worst) },
-      { name: 'p99.9 of writes, (3, 2, 2)', unit: 'ms', ours: rowOf(2, 2).writes.p999 },
-      { name: 'p99.9 of writes, (3, 1, 3), a read engine', unit: 'ms', ours: rowOf(1, 3).writes.p999 },
+      ...qualified('predicted', [
+        { name: 'reads that miss the latest write, (3, 2, 2)', unit: '%', ours: missed(rowOf(2, 2)) },
+        { name: `stale reads with the worst setting, ${worstName}`, unit: '%', ours: missed(worst) },
+      ]),
+      writeLatency('p99.9 of writes, (3, 2, 2)', rowOf(2, 2)),
+      writeLatency('p99.9 of writes, (3, 1, 3), a read engine', rowOf(1, 3)),
     ],
     plots: [
       {
@@ -82,6 +94,7 @@ function findingOf(rows: readonly MatrixRow[], available: readonly Availability[
       cores,
       'with r = w = 1': 'reads prefer the first replica, which coordinates the writes',
       'stale reads': 'predicted from the measured times at which replicas store a write',
+      'write latencies': `predicted for w = ${predicted.join(' and ')}, and otherwise measured`,
       'nodes down': 'simulated: all reads of existing keys and all writes succeeded',
     },
     holds,
@@ -89,6 +102,10 @@ function findingOf(rows: readonly MatrixRow[], available: readonly Availability[
       ? `With r + w > n, no read misses an acknowledged write. With ${worstName}, ${amount(missed(worst), '%')} of immediate reads do. Writes tolerate ${tolerated('writes', rowOf(1, 1))} of ${nodes} nodes being down with w = 1, and ${tolerated('writes', rowOf(2, 2))} with w = 2.`
       : `With r + w > n, up to ${amount(missedByStrict, '%')} of the reads missed an acknowledged write.`,
   }
+}
+
+function writeLatency(name: string, { writes, isMeasured }: MatrixRow): Compared {
+  return { name, ...(!isMeasured && { qualifier: 'predicted' }), unit: 'ms', ours: writes.p999 }
 }
 
 function tableOf(

@@ -17,6 +17,8 @@ const defaultShare = robotShares[1]
 const manyRobots = robotShares[3]
 /** The minimum sample size. At the paper's rate, three of this many reads find several versions. */
 const readsMin = 5_000
+/** Robots must cause this many times the share of siblings that crashes or sequential users cause. */
+const dominanceMin = 10
 
 export const section63: Lesson = {
   id: 'section-6.3',
@@ -137,7 +139,8 @@ function findingOf(byRobots: readonly LoadReport[], withFailures: LoadReport, de
       'nodes killed': `${deaths}, one at a time`,
       'reads at the default share': all,
     },
-    holds: isEnough && lost === 0 && single >= 99.94 && robots > failures,
+    holds:
+      isEnough && lost === 0 && robots > dominanceMin * Math.max(failures, percentWithSiblings(seenAt(0))),
     verdict: `Reads that find several versions: ${describeShare(seenAt(manyRobots), robots)} when concurrent robots perform 3 % of the operations; ${describeShare(withFailures.versions, failures)} without robots, while nodes die (${deaths} in this run). The share of reads with one version follows from the assumed share of robots, so it cannot confirm the paper's figure. With ${amount(100 * defaultShare, '%')} robots: ${describeShare(usual, single)}.${text}`,
   }
 }

@@ -10,13 +10,16 @@ import type { LocalCluster } from '../../../client/cluster/cluster.js'
 import type { Plot, Series } from '../../../monitor/charts/plot.js'
 import { now, threadClock } from '../../../runtime/threads/clock.js'
 import type { Row } from '../../load/report.js'
+import { rotated } from '../../load/rotation.js'
 import { type Disturbance, measureDisturbance, requestsPerSecond } from '../disturbance.js'
 import { amount } from '../format.js'
 import { type Compared, type Finding, type Laboratory, type Lesson, qualified } from '../lesson.js'
+import { type Claim, decided, type Measurement, measurementOf } from '../pauses.js'
 import { line } from '../series.js'
-import { value, withCluster } from '../setup.js'
-import { meanOf, type Summary, summarizeSeconds, typicalP999 } from '../statistics.js'
+import { getsAndPuts, value, withCluster } from '../setup.js'
+import { meanOf, summarizeSeconds, typicalP999 } from '../statistics.js'
 import { judged } from '../trouble.js'
+import { warmUp } from '../warm-up.js'
 
 const nodes = 4
 const batchSize = 5_000
@@ -41,7 +44,7 @@ export const section65: Lesson = {
   title: 'Admission control',
   question: 'Does rebuilding or adding a node slow down requests?',
   method: 'measured on this machine',
-  seconds: { quick: 65, whole: 300 },
+  seconds: { quick: 65, whole: 560 },
   run: async (laboratory) => {
     const rebuilds = await measureRebuilds(laboratory)
     const join = await measureJoin(laboratory)
@@ -55,7 +58,14 @@ function objectsOf({ isQuick }: Laboratory): Record<'rebuild' | 'join', number> 
   return isQuick ? { rebuild: 80_000, join: 20_000 } : { rebuild: 200_000, join: 200_000 }
 }
 
-async function fill(cluster: LocalCluster, objects: number, signal: AbortSignal): Promise<void> {
+/** The baselines of the six rebuilds are pooled, whereas the join has only one. */
+function baselineSecondsOf({ isQuick }: Laboratory): Record<'rebuild' | 'join', number> {
+  return isQuick ? { rebuild: 4, join: 4 } : { rebuild: 15, join: 60 }
+}
+
+/** Fills a new cluster with objects, and warms it up. */
+async function prepare(laboratory: Laboratory, cluster: LocalCluster, objects: number): Promise<void> {
+  const { signal } = laboratory
   const ballast = cluster.bucket('ballast', { conflicts: 'last-write-wins' })
   for (let first = 0; first < objects; first += batchSize) {
     signal.throwIfAborted()
@@ -65,6 +75,7 @@ async function fill(cluster: LocalCluster, objects: number, signal: AbortSignal)
     )
   }
   await cluster.admin.flush()
+  await warmUp(laboratory, cluster, getsAndPuts)
 }
 
 function measureRebuilds(laboratory: Laboratory): Promise<Rebuilds> {
@@ -72,14 +83,17 @@ function measureRebuilds(laboratory: Laboratory): Promise<Rebuilds> {
   const open = (yields: boolean, use: (cluster: LocalCluster) => Promise<Rebuilds>) =>
     withCluster(laboratory, use, { nodes, dw: 0 }, { yields })
   const rebuild = (cluster: LocalCluster, node: NodeId) =>
-    measureDisturbance(laboratory, cluster, () => wipeAndWait(cluster, node, signal))
+    measureDisturbance(laboratory, cluster, baselineSecondsOf(laboratory).rebuild, () =>
+      wipeAndWait(cluster, node, signal),
+    )
   return open(true, (controlled) =>
     open(false, async (free) => {
-      for (const cluster of [controlled, free]) await fill(cluster, objectsOf(laboratory).rebuild, signal)
+      for (const cluster of [controlled, free])
+        await prepare(laboratory, cluster, objectsOf(laboratory).rebuild)
       const found: Rebuilds = { controlled: [], free: [] }
       for (let node = 1; node <= (isQuick ? 1 : 3); node++) {
-        found.controlled.push(await rebuild(controlled, node))
-        found.free.push(await rebuild(free, node))
+        for (const name of rotated(['controlled', 'free'] as const, node - 1))
+          found[name].push(await rebuild({ controlled, free }[name], node))
       }
       return found
     }),
@@ -105,16 +119,26 @@ function measureJoin(laboratory: Laboratory): Promise<Join> {
   const measure = async (cluster: LocalCluster): Promise<Join> => {
     const { admin } = cluster
     const replicas = () => cluster.status().nodes.reduce((sum, { objects }) => sum + objects, 0)
-    await fill(cluster, objectsOf(laboratory).join, signal)
+    await prepare(laboratory, cluster, objectsOf(laboratory).join)
     let transferMs = 0
-    const join = await measureDisturbance(laboratory, cluster, async () => {
-      const [startedAt, replicasBefore] = [now(), replicas()]
-      admin.plan({ join: 1 })
-      await admin.commit()
-      await waitFor('the join', joinSecondsMax, signal, () => !admin.transfers().isChanging)
-      transferMs = now() - startedAt
-      await waitFor('the cleanup after the join', joinSecondsMax, signal, () => replicas() <= replicasBefore)
-    })
+    const join = await measureDisturbance(
+      laboratory,
+      cluster,
+      baselineSecondsOf(laboratory).join,
+      async () => {
+        const [startedAt, replicasBefore] = [now(), replicas()]
+        admin.plan({ join: 1 })
+        await admin.commit()
+        await waitFor('the join', joinSecondsMax, signal, () => !admin.transfers().isChanging)
+        transferMs = now() - startedAt
+        await waitFor(
+          'the cleanup after the join',
+          joinSecondsMax,
+          signal,
+          () => replicas() <= replicasBefore,
+        )
+      },
+    )
     return { ...join, transferMs }
   }
   return withCluster(laboratory, measure, {
@@ -144,10 +168,10 @@ type Period = 'before' | 'during'
 const rowsOf = (some: readonly Disturbance[], when: Period): readonly Row[] =>
   some.flatMap((each) => each[when].map(({ row }) => row))
 
-const summaryOf = (some: readonly Disturbance[], when: Period): Summary =>
-  summarizeSeconds(some.flatMap((each) => each[when]))
+const pooled = (some: readonly Disturbance[], when: Period): Measurement =>
+  measurementOf(some.flatMap((each) => each[when]))
 
-function latencies(period: string, { p999, slowest }: Summary): Compared[] {
+function latencies(period: string, { all: { p999, slowest } }: Measurement): Compared[] {
   return [
     { name: `p99.9 of all requests ${period}`, unit: 'ms', ours: p999 },
     { name: `slowest request ${period}`, unit: 'ms', ours: slowest },
@@ -157,13 +181,17 @@ function latencies(period: string, { p999, slowest }: Summary): Compared[] {
 function findingOf({ controlled, free }: Rebuilds, join: Join, laboratory: Laboratory): Finding {
   // The baseline combines both clusters, because they behave alike without a rebuild.
   const all = [...controlled, ...free]
-  const base = summaryOf(all, 'before')
-  const [on, off] = [summaryOf(controlled, 'during'), summaryOf(free, 'during')]
-  const [joinBase, joining] = [summarizeSeconds(join.before), summarizeSeconds(join.during)]
+  const base = pooled(all, 'before')
+  const [on, off] = [pooled(controlled, 'during'), pooled(free, 'during')]
+  const [joinBase, joining] = [pooled([join], 'before'), pooled([join], 'during')]
+  const isProtected: Claim = (of) =>
+    of(on).p999 <= slowdownMax * of(base).p999 &&
+    of(off).p999 > of(on).p999 &&
+    of(joining).p999 <= slowdownMax * of(joinBase).p999
   const typicalRatio = (some: readonly Disturbance[]) =>
     typicalP999({ rows: rowsOf(some, 'during') }) / typicalP999({ rows: rowsOf(all, 'before') })
   const seconds = (some: readonly Disturbance[]) => meanOf(some.map(({ ms }) => ms)) / 1000
-  const factor = (during: Summary, before: Summary) => (during.p999 / before.p999).toFixed(1)
+  const factor = (during: Measurement, before: Measurement) => (during.all.p999 / before.all.p999).toFixed(1)
   return {
     compared: [
       ...qualified('median second', [
@@ -193,18 +221,7 @@ function findingOf({ controlled, free }: Rebuilds, join: Join, laboratory: Labor
         line('without control', 2, bySecond(free)),
         line('admission control', 1, bySecond(controlled)),
       ]),
-      plotOf('joins', 'the join started', joinBase, [
-        line(
-          'transfers',
-          1,
-          bySecond([join]).filter(([second]) => second <= join.transferMs / 1000),
-        ),
-        line(
-          'cleanup',
-          3,
-          bySecond([join]).filter(([second]) => second + 1 > join.transferMs / 1000),
-        ),
-      ]),
+      joinPlot(join, joinBase),
     ],
     settings: {
       nodes,
@@ -217,18 +234,28 @@ function findingOf({ controlled, free }: Rebuilds, join: Join, laboratory: Labor
       'partitions in the join': laboratory.isQuick ? quickJoinPartitions : 'the default',
       dw: '0 in the rebuilds, and 1 in the join',
     },
-    holds:
-      on.p999 <= slowdownMax * base.p999 && off.p999 > on.p999 && joining.p999 <= slowdownMax * joinBase.p999,
-    verdict: `While a node is rebuilt, the p99.9 latency of all requests is ${factor(on, base)} times its previous value with admission control, and ${factor(off, base)} times without. During a join and its cleanup, the factor is ${factor(joining, joinBase)}. With admission control, the slowest request took ${amount(on.slowest, 'ms')} in a rebuild, and ${amount(joining.slowest, 'ms')} in the join.`,
+    ...decided(
+      [base, on, off, joinBase, joining],
+      isProtected,
+      `While a node is rebuilt, the p99.9 latency of all requests is ${factor(on, base)} times its previous value with admission control, and ${factor(off, base)} times without. During a join and its cleanup, the factor is ${factor(joining, joinBase)}. With admission control, the slowest request took ${amount(on.all.slowest, 'ms')} in a rebuild, and ${amount(joining.all.slowest, 'ms')} in the join.`,
+    ),
   }
 }
 
-function plotOf(action: string, start: string, before: Summary, series: readonly Series[]): Plot {
+function joinPlot(join: Join, before: Measurement): Plot {
+  const [points, transferSeconds] = [bySecond([join]), join.transferMs / 1000]
+  const transfers = points.filter(([second]) => second <= transferSeconds)
+  const cleanup = points.filter(([second]) => second + 1 > transferSeconds)
+  const series = [line('transfers', 1, transfers), line('cleanup', 3, cleanup)]
+  return plotOf('joins', 'the join started', before, series)
+}
+
+function plotOf(action: string, start: string, before: Measurement, series: readonly Series[]): Plot {
   const last = Math.max(0, ...series.flatMap(({ points }) => points.map(([second]) => second)))
   const reference = line(
     'before',
     6,
-    [0, last].map((second) => [second, before.p999]),
+    [0, last].map((second) => [second, before.all.p999]),
   )
   return {
     type: 'series',

@@ -1,21 +1,22 @@
 // Table 2: compares requests that the client coordinates itself with requests that an arbitrary node
 // coordinates for it. The two clusters take turns, so that other load on the machine affects both alike.
 
-import { runByTurns } from '../../load/load.js'
-import type { LoadReport } from '../../load/report.js'
 import { rounded } from '../format.js'
 import { type Compared, type Finding, type Lesson, qualified } from '../lesson.js'
+import { type Claim, decided } from '../pauses.js'
+import { type RecordedRun, recordByTurns } from '../recorded-runs.js'
 import { drawable } from '../series.js'
-import { gets, puts, withCluster } from '../setup.js'
-import { summarizeRun, typicalMean, typicalP999 } from '../statistics.js'
+import { gets, getsAndPuts, puts, withCluster } from '../setup.js'
+import { typicalMean, typicalP999 } from '../statistics.js'
 import { judged } from '../trouble.js'
+import { leadInSeconds, warmUp } from '../warm-up.js'
 
 const requestsPerSecond = 2_000
 const keys = 2_000
 
 interface Cluster {
-  readonly reads: LoadReport
-  readonly writes: LoadReport
+  readonly reads: RecordedRun
+  readonly writes: RecordedRun
 }
 
 export const table2: Lesson = {
@@ -24,25 +25,36 @@ export const table2: Lesson = {
   title: 'Client-driven or server-driven coordination',
   question: 'How much faster are requests when clients know the ring and coordinate them?',
   method: 'measured on this machine',
-  seconds: { quick: 24, whole: 130 },
+  seconds: { quick: 24, whole: 290 },
   run: (laboratory) =>
     withCluster(laboratory, (client) =>
       withCluster(
         laboratory,
         async (server) => {
           const { isQuick, seed, signal } = laboratory
-          const seconds = isQuick ? 4 : 30
-          const shared = { arrivals: requestsPerSecond, seconds, warmUpSeconds: 1, keys, seed, signal }
-          const reports = await runByTurns(
+          const seconds = isQuick ? 4 : 60
+          const shared = {
+            arrivals: requestsPerSecond,
+            seconds,
+            warmUpSeconds: leadInSeconds(laboratory),
+            keys,
+            seed,
+            signal,
+          }
+          for (const target of [client, server]) await warmUp(laboratory, target, getsAndPuts)
+          const runs = await recordByTurns(
             [client, server].flatMap((target) =>
               [gets, puts].map((workload) => ({ ...shared, target, workload })),
             ),
           )
           const of = (first: number): Cluster => ({
-            reads: reports[first] as LoadReport,
-            writes: reports[first + 1] as LoadReport,
+            reads: runs[first] as RecordedRun,
+            writes: runs[first + 1] as RecordedRun,
           })
-          return judged(findingOf({ client: of(0), server: of(2) }), reports)
+          return judged(
+            findingOf({ client: of(0), server: of(2) }),
+            runs.map(({ report }) => report),
+          )
         },
         { routing: 'server' },
       ),
@@ -62,7 +74,7 @@ function comparedOf(found: Readonly<Record<Routing, Cluster>>): Compared[] {
   const pair = (
     name: string,
     kind: keyof Cluster,
-    of: (report: LoadReport) => number,
+    of: (run: RecordedRun) => number,
     paper?: Record<Routing, number>,
   ): Compared[] =>
     (['server', 'client'] as const).map((routing) => ({
@@ -74,19 +86,22 @@ function comparedOf(found: Readonly<Record<Routing, Cluster>>): Compared[] {
   const typical = { mean: typicalMean, p999: typicalP999 }
   return [
     ...metrics.flatMap(({ name, kind, field, paper }) =>
-      qualified('median second', pair(`${name} of ${kind}`, kind, typical[field], paper)),
+      qualified(
+        'median second',
+        pair(`${name} of ${kind}`, kind, ({ report }) => typical[field](report), paper),
+      ),
     ),
     ...metrics.flatMap(({ name, kind, field, paper }) =>
-      pair(`${name} of all ${kind}`, kind, (report) => summarizeRun(report)[field], paper),
+      pair(`${name} of all ${kind}`, kind, ({ all }) => all[field], paper),
     ),
-    ...pair('slowest read', 'reads', (report) => summarizeRun(report).slowest),
-    ...pair('slowest write', 'writes', (report) => summarizeRun(report).slowest),
+    ...pair('slowest read', 'reads', ({ all }) => all.slowest),
+    ...pair('slowest write', 'writes', ({ all }) => all.slowest),
   ]
 }
 
 function findingOf(found: Readonly<Record<Routing, Cluster>>): Finding {
   const ours = (routing: Routing, { kind, field }: (typeof metrics)[number]) =>
-    summarizeRun(found[routing][kind])[field]
+    found[routing][kind].all[field]
   const lower = metrics.filter((metric) => ours('client', metric) < ours('server', metric))
   const bars = (routing: Routing, colour: number) => ({
     name: `${routing}-driven`,
@@ -94,9 +109,11 @@ function findingOf(found: Readonly<Record<Routing, Cluster>>): Finding {
     colour,
     points: drawable(metrics.map((metric, at) => [at, ours(routing, metric)])),
   })
-  const holds = lower.length === metrics.length
+  const runs = Object.values(found).flatMap(({ reads, writes }) => [reads, writes])
+  const isAlwaysFaster: Claim = (of) =>
+    metrics.every(({ kind, field }) => of(found.client[kind])[field] < of(found.server[kind])[field])
   const timesAsLong = (kind: 'reads' | 'writes') =>
-    rounded(summarizeRun(found.server[kind]).p999 / summarizeRun(found.client[kind]).p999)
+    rounded(found.server[kind].all.p999 / found.client[kind].all.p999)
   return {
     compared: comparedOf(found),
     plots: [
@@ -112,7 +129,10 @@ function findingOf(found: Readonly<Record<Routing, Cluster>>): Finding {
       'reads or writes per second': requestsPerSecond,
       '(n, r, w)': '(3, 2, 2), one replica on disk before the acknowledgement',
     },
-    holds,
-    verdict: `Client-driven requests are faster in ${lower.length} of ${metrics.length} metrics. At the p99.9 of all requests, server-driven reads take ${timesAsLong('reads')} times as long, and writes ${timesAsLong('writes')} times.`,
+    ...decided(
+      runs,
+      isAlwaysFaster,
+      `Client-driven requests are faster in ${lower.length} of ${metrics.length} metrics. At the p99.9 of all requests, server-driven reads take ${timesAsLong('reads')} times as long, and writes ${timesAsLong('writes')} times.`,
+    ),
   }
 }

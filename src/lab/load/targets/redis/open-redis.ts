@@ -1,5 +1,6 @@
 // A Redis protocol server as a target. Events also work on a ringspun server, provided that it allows faults.
 
+import type { ClusterStatus } from '../../../../client/api/reports.js'
 import { nameOf, parseRedisUrl } from '../../../../redis-client/address.js'
 import type { Pipe } from '../../../../redis-client/pipe.js'
 import { openRouter } from '../../../../redis-client/router.js'
@@ -38,6 +39,8 @@ export async function openRedis(
         await pipe.send(words)
       }
     },
+    nodes: async () => (JSON.parse(String(await pipe.send(['RS.STATUS']))) as ClusterStatus).nodes,
+    isChanging: () => isChanging(pipe),
     close: async () => router.close(),
   }
 }
@@ -66,16 +69,25 @@ async function check(pipe: Pipe, isRingspun: boolean, events: readonly LoadEvent
     if (action.type === 'stall' ? reply === 'OK' : !/is refused|NOPERM/.test(reply)) continue
     throw optionError('events', `the server does not allow the event ${JSON.stringify(text)}: ${reply}`)
   }
+  const timedKill = events.find(({ action }) => action.type === 'kill' && action.ms !== undefined)
+  if (timedKill === undefined) return
+  // No node has the number 0, so the probe has no effect.
+  const reply = await pipe.probe(['RS.FAULT', 'KILL', '0', '1'])
+  if (!(reply instanceof Error && /syntax error/.test(reply.message))) return
+  const reason =
+    'the server cannot keep a node down: upgrade it to ringspun 0.6.0, or isolate the node instead'
+  throw optionError('events', `event ${JSON.stringify(timedKill.text)}: ${reason}`)
 }
 
 function commandsOf(action: Action): string[][] {
   switch (action.type) {
     case 'kill':
+      return [['RS.FAULT', 'KILL', String(action.node), ...(action.ms ? [String(action.ms)] : [])]]
     case 'wipe':
     case 'isolate':
       return [['RS.FAULT', action.type.toUpperCase(), String(action.node)]]
     case 'stall':
-      return [['RS.FAULT', 'STALL', String(action.node), String(Math.round(action.ms))]]
+      return [['RS.FAULT', 'STALL', String(action.node), String(action.ms)]]
     case 'heal':
       return [['RS.FAULT', 'HEAL']]
     case 'join':

@@ -1,0 +1,71 @@
+// Tests how the reports of `ringspun load` compare targets, and describe events.
+
+import { expect, test } from 'vitest'
+import { renderHtml } from '../../dist/cli/lab/load-html.js'
+import { labelsOf } from '../../dist/cli/lab/load-labels.js'
+import { notesOf, render } from '../../dist/cli/lab/load-report.js'
+import { newHistogram, newMeasured, recordMillis } from '../../dist/lab/load/measured.js'
+import { Totals } from '../../dist/lab/load/totals.js'
+
+/** Returns the report of one second in which 1,000 puts were due, and the successful ones took `ms`. */
+function reportOf(target: string, ms: number, failed = 0, unsent = 0) {
+  const measured = { ...newMeasured(), failures: newHistogram(), failed: { put: failed } }
+  measured.latencies.put = newHistogram()
+  for (let i = 0; i < 1_000 - unsent; i++)
+    recordMillis(i < failed ? measured.failures : measured.latencies.put, ms)
+  const totals = new Totals(1, () => {})
+  totals.begin({ untilMs: 1_000 })
+  totals.add(0, 1_000, measured)
+  totals.addResult({ micros: 0, unsent, queued: 0, lastSecond: 0 })
+  const about = { target, workload: 'puts', verdict: 'passed', problems: [], warnings: [], events: [] }
+  return { ...totals.report([]), ...about }
+}
+
+const cellsOf = (line: string) => line.trim().split(/ {2,}/).join('|')
+
+test('a comparison shows failures, and ranks them as the slowest requests', () => {
+  const lines = render([
+    reportOf('a', 2),
+    reportOf('b', 1, 5),
+    reportOf('c', 1, 0, 600),
+    reportOf('d', 1, 1_000),
+  ])
+  expect(lines.slice(0, 5).map(cellsOf)).toEqual([
+    'TARGET|OPERATION|PER SECOND|MEAN|P50|P99|P99.9|P99.99|MAX|FAILED',
+    'A a|put|1,000|2.00|2.00|2.00|2.00|2.00|2.00|0',
+    'B b|put|995|∞|1.00|1.00|∞|∞|∞|5',
+    'C c|put|400|∞|∞|∞|∞|∞|∞|600',
+    'D d|put|0|∞|∞|∞|∞|∞|∞|1,000',
+  ])
+})
+
+test('a single run shows the latencies of its successful requests beside its failures', () => {
+  expect(cellsOf(render([reportOf('a', 1, 5)])[1])).toBe('put|995|1.00|1.00|1.00|1.00|1.00|1.00|5')
+})
+
+test('the HTML comparison ranks failures too, also those of a run that was saved as JSON', () => {
+  const saved = JSON.parse(JSON.stringify(reportOf('b', 1, 5)))
+  const older = { ...saved, latenciesWithFailures: undefined }
+  const text = renderHtml([reportOf('a', 2), saved, older], '').replace(/(<[^>]+>\s*)+/g, '|')
+  expect(text).toContain('|p99 latency (ms)|2.00|1.00|∞|0.50×|–|')
+  expect(text).toContain('|p99.9 latency (ms)|2.00|∞|∞|–|–|')
+})
+
+test.each([
+  ['cluster:?nodes=3&n=3&r=2&w=2 cluster:?nodes=3&n=3&r=2&w=3', 'A …w=2, B …w=3'],
+  ['cluster:?r=1&nodes=3&w=3 cluster:?r=2&nodes=3&w=3', 'A …r=1&…, B …r=2&…'],
+  ['unix:///run/long/path/a.sock unix:///run/long/path/b.sock', 'A …a.sock, B …b.sock'],
+  ['cluster:?nodes=3&n=3&r=2&w=2 empty:', 'A cluster:?nodes=3&n=3&r=2&w=2, B empty:'],
+  ['cluster: cluster:', 'A cluster:, B cluster:'],
+])('the targets %s are labeled %s', (targets, labels) => {
+  expect(labelsOf(targets.split(' ')).join(', ')).toBe(labels)
+})
+
+test.each([
+  [480, 'lasted 0.5 s'],
+  [5_300, 'lasted 5.3 s, of which 4.8 s came after the measurement'],
+  [undefined, 'started, but the run did not see its end'],
+])('an event that lasts %s ms is reported as: %s', (lastedMs, outcome) => {
+  const events = [{ second: 0.5, text: '500ms kill node 2', ms: 1, lastedMs }]
+  expect(notesOf({ ...reportOf('a', 1), events })).toContain(`at 0.5 s: kill node 2: ${outcome}`)
+})
