@@ -59,6 +59,8 @@ export class OpenRequest {
   isBackground = false
   /** The request's place in the send window, if it is subject to flow control. */
   place: Place<OpenRequest> | undefined
+  /** True if the request was one of the first few, which the window lets pass without a place. */
+  isExempt = false
   /** The result of `RequestObserver.started`. */
   slot = 0
 

@@ -97,7 +97,9 @@ export class OpenRequests {
 
   leaveWindow(open: OpenRequest): void {
     if (open.place !== undefined) this.window.leave(open.place)
+    else if (open.isExempt) this.window.endExemption()
     open.place = undefined
+    open.isExempt = false
   }
 
   stopSweeping(): void {

@@ -5,11 +5,13 @@ import { expect, onTestFinished, test } from 'vitest'
 import { Meter } from '../../../dist/client/requests/meter.js'
 import { sendForAll } from '../../../dist/client/requests/queued-write.js'
 import { Requests } from '../../../dist/client/requests/requests.js'
+import { exemptMax } from '../../../dist/client/requests/window/send-window.js'
 import { windowInitial } from '../../../dist/client/requests/window/window-limit.js'
 import { Counters, createCounters } from '../../../dist/runtime/shared/counters.js'
 import { now } from '../../../dist/runtime/threads/clock.js'
 
 const thread = 70
+const capacity = exemptMax + windowInitial
 let lastHash = 0
 
 function put(key) {
@@ -44,7 +46,7 @@ function open() {
     await new Promise(setImmediate)
   }
   const fill = () => {
-    for (let at = 0; at < windowInitial; at++) void write(`filler-${at}`)
+    for (let at = 0; at < capacity; at++) void write(`filler-${at}`)
     return sent.splice(0)
   }
   const keys = () => sent.map(({ message }) => message.key.slice(2))
@@ -85,7 +87,7 @@ test('waiting writes move to the next holder in call order', async () => {
   const written = [last.write('first'), last.write('second')]
   last.requests.hold()
   written.push(last.write('third'))
-  expect(last.requests.outstanding).toBe(windowInitial)
+  expect(last.requests.outstanding).toBe(capacity)
   last.requests.abandonSent()
   last.requests.moveTo(next.requests, (message) => message)
   expect([last.keys(), next.keys()]).toEqual([[], ['first', 'second', 'third']])
@@ -121,7 +123,7 @@ test("a waiting write survives the loss of its gateway's node, and goes to anoth
 test('writes that wait for a locked key leave the window', async () => {
   const { fill, respond } = open()
   await respond(fill(), { type: 'put-failed', code: 'condition-failed', details: { locked: true } })
-  expect(fill()).toHaveLength(windowInitial)
+  expect(fill()).toHaveLength(capacity)
 })
 
 test('locks, transactions and the replicator pass a full window', () => {

@@ -59,7 +59,10 @@ export class Lanes<R extends WindowedRequest> {
     if (ring === undefined) return needs
     const list = preferenceList(ring, partitionOf(ring, message.hash))
     let replicas = 0
-    for (let slot = 0; slot < message.n; slot++) replicas ^= Math.imul((list[slot] ?? 0) ** 3, 0x9e3779b1)
+    for (let slot = 0; slot < message.n; slot++) {
+      const mixed = Math.imul(list[slot] ?? 0, 0x9e3779b1)
+      replicas ^= Math.imul(mixed ^ (mixed >>> 15), 0x85ebca6b)
+    }
     return (needs ^ replicas) & 0x3fff_ffff
   }
 

@@ -18,6 +18,8 @@ import { tickMs, WindowLimit } from './window-limit.js'
 
 /** The bytes in flight. Stalled lanes and their successors together may fill a mailbox's outbox. */
 const bytesMax = limits.outboxBytesMax / 2
+/** So few small requests overload nothing, so they are spared the cost of a lane. */
+export const exemptMax = 64
 /** The silence after which an overtaken lane is stalled. */
 const stallMs: Millis = 100
 /** A request that is this much older than an answered one of its own lane waits for something else. */
@@ -44,6 +46,7 @@ export class SendWindow<R extends WindowedRequest> {
   private readonly lanes: Lanes<R>
   /** The lanes with waiting requests, in the order of their turns. */
   private readonly backlog = new Set<Lane<R>>()
+  private exempt = 0
   private sent = 0
   private bytes = 0
   private stalledSent = 0
@@ -55,6 +58,17 @@ export class SendWindow<R extends WindowedRequest> {
 
   constructor(private readonly ports: WindowPorts<R>) {
     this.lanes = new Lanes(ports.ring)
+  }
+
+  /** Returns true if the request need not `enter`. The caller then calls `endExemption` when it ends. */
+  exempts({ envelope }: R): boolean {
+    if (this.exempt >= exemptMax || this.waiting > 0 || countedBytes(envelope.message) > 0) return false
+    this.exempt++
+    return true
+  }
+
+  endExemption(): void {
+    this.exempt--
   }
 
   /**
