@@ -16,15 +16,29 @@ let timer
 let sample = newSample()
 
 function newSample() {
-  return { requests: [], failed: 0, blocked: 0 }
+  return { requests: [], slowest: {}, failed: 0, blocked: 0 }
 }
 
-function request(bucket, number) {
-  const key = `k${Math.floor(Math.random() * hotKeys)}`
-  return number % 2 === 0 ? bucket.put(key, text) : bucket.get(key)
+/** Returns the kinds of requests, each as its column and a function of a key's number. */
+function requestsOf(cluster) {
+  const latest = cluster.bucket('hot')
+  const carts = cluster.bucket('carts', { conflicts: 'siblings' })
+  const cache = cluster.cache('pages', { ttl: 86_400_000 })
+  // Each put replaces the key's last one, so that no siblings pile up.
+  const contexts = []
+  const putCart = async (at) => {
+    contexts[at] = (await carts.put(`k${at}`, text, { context: contexts[at] })).context
+  }
+  return [
+    ['LWW put', (at) => latest.put(`k${at}`, text)],
+    ['get', (at) => latest.get(`k${at}`)],
+    ['put', putCart],
+    ['get', (at) => carts.get(`k${at}`)],
+    ['hit', (at) => cache.getOrSet(`k${at}`, () => text)],
+  ]
 }
 
-function startTraffic(bucket, rate) {
+function startTraffic(requests, rate) {
   const startedAt = performance.now()
   let tickedAt = startedAt
   let sent = 0
@@ -35,8 +49,14 @@ function startTraffic(bucket, rate) {
     tickedAt = now
     for (; sent < ((now - startedAt) * rate) / 1000; sent++) {
       const plannedAt = startedAt + (sent * 1000) / rate
-      const ended = request(bucket, sent).catch(() => current.failed++)
-      current.requests.push(ended.then(() => performance.now() - plannedAt))
+      const [kind, request] = requests[sent % requests.length]
+      const ended = request(Math.floor(Math.random() * hotKeys)).catch(() => current.failed++)
+      const latency = () => {
+        const ms = performance.now() - plannedAt
+        current.slowest[kind] = Math.max(current.slowest[kind] ?? 0, ms)
+        return ms
+      }
+      current.requests.push(ended.then(latency))
     }
   }, 2)
 }
@@ -48,13 +68,14 @@ async function open({ build, dir, keys, rate }) {
   context = { cluster, dir, keys }
   await fill(cluster.bucket('ballast'), keys)
   await fill(cluster.bucket('single', { n: 1, r: 1, w: 1 }), keys / 4)
-  const hot = cluster.bucket('hot')
-  const warmUp = async () => {
-    for (let number = 0; number < 2 * hotKeys; number++) await request(hot, number)
+  const requests = requestsOf(cluster)
+  const warmUp = async (_, lane) => {
+    for (let at = lane; at < 4 * hotKeys; at += 8)
+      for (const [, request] of requests) await request(at % hotKeys)
   }
   await Promise.all(Array.from({ length: 8 }, warmUp))
   await cluster.admin.flush()
-  startTraffic(hot, rate)
+  startTraffic(requests, rate)
   await sleep(pauseMs)
 }
 
@@ -72,7 +93,13 @@ async function measure(name) {
   const sorted = Float64Array.from(await Promise.all(measured.requests)).sort()
   const at = (share) => sorted[Math.ceil(share * sorted.length) - 1]
   const latencies = sorted.length > 0 && { p50: at(0.5), p99: at(0.99), 'p99.9': at(0.999), slowest: at(1) }
-  return { seconds, ...latencies, blocked: measured.blocked, failed: measured.failed }
+  return {
+    seconds,
+    ...latencies,
+    ...Object.fromEntries(Object.entries(measured.slowest).sort()),
+    blocked: measured.blocked,
+    failed: measured.failed,
+  }
 }
 
 serveCalls({ open, measure }, async () => {

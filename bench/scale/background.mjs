@@ -1,7 +1,9 @@
-// Do requests come first while the cluster works on itself? Gets and durable puts arrive at a fixed rate
-// during each background task (Dynamo 6.5). A latency counts from the request's planned arrival, and
-// "blocked" is the longest pause of the application's thread. The table shows the medians of the rounds, in
-// milliseconds, and the sum of the failed requests. It exits with 1 if a request of this build fails.
+// Do requests come first while the cluster works on itself? Requests arrive at a fixed rate during each
+// background task (Dynamo 6.5). They are in equal parts durable puts and gets in a last-write-wins bucket,
+// the same in a default bucket with siblings, and cache hits. A latency counts from the request's planned
+// arrival. The table shows the percentiles of all requests, the slowest of each kind, and under "blocked" the
+// longest pause of the application's thread. These are medians of the rounds, in milliseconds, whereas the
+// failed requests are summed. It exits with 1 if a request of this build fails.
 //
 //     --only REGEXP     the events to run, default all; `cleanup` and `leave` need `join`
 //     --keys N          default 100000, and a quarter as many in a bucket with n = 1
