@@ -260,7 +260,9 @@ function coordinatorSilent(state: GatewayState, pending: PendingAttempt, turn: G
   if (isHealthy(state, coordinator) && !mayHaveForwarded(state, pending)) return
   if (!put.tried.includes(coordinator)) put.tried.push(coordinator)
   const next = nextCoordinator(state, put)
-  if (next !== undefined && isHealthy(state, next)) addCoordinator(state, pending, next, turn)
+  if (next === undefined || !isHealthy(state, next)) return
+  put.mayBeStored = true
+  addCoordinator(state, pending, next, turn)
 }
 
 export function addCoordinator(
@@ -272,7 +274,6 @@ export function addCoordinator(
   const { put, coordinator } = pending
   if (!put.tried.includes(coordinator)) put.tried.push(coordinator)
   pending.hasSecondCoordinator = true
-  put.mayBeStored = true
   attempt(state, put, next, turn)
 }
 

@@ -2,12 +2,13 @@
 // the same as without the pause. Nodes that are all slow cause no hedges.
 
 import { describe, expect, test } from 'vitest'
+import { limits } from '../../../dist/base/limits.js'
 import { seededRandom } from '../../../dist/base/random.js'
 import { ChangeCoalescer } from '../../../dist/client/watch/coalescer.js'
 import { singleAddress } from '../../../dist/core/protocol/address.js'
 import { readChanges } from '../../../dist/core/protocol/changes-codec.js'
 import { keyOf, type SimWrite, simBucket } from '../../../dist/lab/sim/client.js'
-import { startWorld, valuesAtEach } from '../../lab/sim/helpers.js'
+import { keyLedBy, mustPut, put, startWorld, valuesAtEach } from '../../lab/sim/helpers.js'
 import { seeds } from '../../support/runs.js'
 
 const pauseMs = 280
@@ -175,6 +176,16 @@ test('a bulk load is not hedged, even while a node pauses', () => {
   for (let at = 0; at < 1_024; at++) world.client.put(`bulk-${at}`, 'v', { dw: 1 })
   world.pass(1_000)
   expect([world.client.unanswered, hedges.count]).toEqual([0, 0])
+})
+
+test('a hedged put that both coordinators refuse is still reported as refused', () => {
+  const { world } = start(1)
+  const key = keyLedBy(world, 1)
+  for (let at = 0; at < limits.siblingsMax; at++) mustPut(world, key, `v${at}`, { dw: 1 })
+  const hedges = countHedges(world)
+  world.threads.pause(1, pauseMs, () => {})
+  expect(put(world, key, 'one more', { dw: 1 })).toMatchObject({ code: 'too-many-siblings' })
+  expect(hedges.count).toBe(1)
 })
 
 test('a client stops using the gateway of a paused node', () => {
