@@ -63,7 +63,7 @@ export class Lane<R extends WindowedRequest> {
   private latencyMs: Millis = 0
   /** The rate at which the queue has moved, in requests per millisecond. */
   private rate = 0
-  /** The timeout for which the queue has proved too long, or 0 if it has not since it was last empty. */
+  /** The longest timeout for which the queue has proved too long, or 0 if none has since it was last empty. */
   private exceededMs: Millis = 0
 
   get isEmpty(): boolean {
@@ -100,7 +100,8 @@ export class Lane<R extends WindowedRequest> {
 
   noteTooLong(place: Place<R>, at: Millis): void {
     this.noteWait(place, at)
-    this.exceededMs = Math.ceil(place.request.envelope.deadline - place.request.begunAt)
+    const { envelope, begunAt } = place.request
+    this.exceededMs = Math.max(this.exceededMs, Math.ceil(envelope.deadline - begunAt))
   }
 
   /**
