@@ -46,3 +46,6 @@ export function generationOfPrefix(prefix: string): number {
 
 /** The name of every bucket that holds the entries of a cache starts with this prefix. */
 export const cacheBucketPrefix = '@cache:'
+
+/** Within a cache's bucket, the keys of its stored invalidations start with this prefix. */
+export const invalidationRowPrefix = '\0\x01'

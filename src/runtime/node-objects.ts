@@ -18,7 +18,7 @@ import {
 } from '../core/versions/encoded-object.js'
 import { changesOnlyLock } from '../core/versions/lock-version.js'
 import { latestOf } from '../core/versions/merge.js'
-import { asDurable, isVolatile } from '../core/versions/mode.js'
+import { asDurable, isVolatile, replicaCountOf, withPlace } from '../core/versions/mode.js'
 import type { StoredObject, Timestamp } from '../core/versions/object.js'
 import {
   decodeObject,
@@ -28,6 +28,8 @@ import {
 } from '../core/versions/object-codec.js'
 import { mergedMarginBytes } from '../storage/buffer/layout.js'
 import type { VolatileKeys } from './background/volatile-keys.js'
+import type { CacheDisk } from './cache-disk/cache-disk.js'
+import { isCacheEntry } from './cache-disk/cache-usage.js'
 import type { Journal } from './commit/journal.js'
 import type { LoggedCopies } from './commit/logged-copies.js'
 import type { DerivedData } from './derived/derived-data.js'
@@ -64,6 +66,8 @@ export class NodeObjects implements Objects {
   fetched: FetchedRows | undefined
   /** The buckets that have become durable, and store no more volatile objects (background/promotion.ts). */
   promoted: ReadonlySet<string> = new Set()
+  /** Decides which entries of kept caches stay off the disk. Undefined where there is no disk. */
+  cacheDisk: Pick<CacheDisk, 'refuses'> | undefined
   private readonly lastRead = new LastRead()
   private readonly cleared: ClearedKeys
 
@@ -207,6 +211,21 @@ export class NodeObjects implements Objects {
     this.store(this.storage.trees.partitionOf(hash), key, hash, encoded, 'memory', false, false)
   }
 
+  /** Removes a cache entry from the store. `row` is its current object. It stays in memory if it is there. */
+  evictFromStore(partition: Partition, key: Key, hash: number, row: Uint8Array, isLive: boolean): void {
+    // `Drops` may have read the row of a cleared key, and must not delete it a second time.
+    if (this.isCleared(key)) return
+    const { found } = this.read(key, hash, false)
+    const object = isLive && found === 'in-memory' ? tryDecodeObject(row, hash) : undefined
+    if (object === undefined) this.delete(partition, key, hash, row)
+    else this.storeVolatile(partition, key, hash, object)
+  }
+
+  private storeVolatile(partition: Partition, key: Key, hash: number, object: StoredObject): void {
+    const encoded = encodeObject(withPlace(object, true, replicaCountOf(object)), hash)
+    this.store(partition, key, hash, encoded, 'memory', true, false)
+  }
+
   private isPromoted(key: Key): boolean {
     return this.promoted.size > 0 && this.promoted.has(bucketOfStored(key))
   }
@@ -224,6 +243,11 @@ export class NodeObjects implements Objects {
       return this.put(partition, key, hash, asDurable(decodeObject(encoded, hash)), level)
     // This write was issued before the clear. It counts as stored, and no request will read it.
     if (this.isCleared(key)) return
+    if (!volatile && this.cacheDisk !== undefined && isCacheEntry(key)) {
+      const isNew = this.read(key, hash, false).found === 'nothing'
+      if (this.cacheDisk.refuses(key, encoded, level, isNew))
+        return this.storeVolatile(partition, key, hash, decodeObject(encoded, hash))
+    }
     const { memory } = this.storage
     const isHint = isHintKey(key)
     const read = isHint && !volatile ? undefined : this.readBeforeWrite(key, hash)

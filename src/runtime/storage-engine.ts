@@ -20,6 +20,8 @@ import { Promotion } from './background/promotion.js'
 import { replicaSum, Walks } from './background/walks.js'
 import { Warming } from './background/warming.js'
 import { Backpressure } from './backpressure.js'
+import { CacheDisk, type CacheDiskParts } from './cache-disk/cache-disk.js'
+import { CacheUsage } from './cache-disk/cache-usage.js'
 import type { ClusterView } from './cluster-view.js'
 import { Journal } from './commit/journal.js'
 import { LoggedCopies } from './commit/logged-copies.js'
@@ -78,6 +80,7 @@ export function openStorageEngine(ports: StoragePorts, storage: NodeStorage, nod
     warming,
     drops,
     promotion,
+    ...(parts.cacheDisk === undefined ? [] : [parts.cacheDisk]),
     new Census(ports, keyStats, walks, hashOf, warming),
     rowCensus,
     indexes,
@@ -123,7 +126,10 @@ function openWritePath(ports: StoragePorts, storage: NodeStorage, node: EngineCo
     partitionOf: (hash) => partitionOf(cluster.knownRing, hash),
     lacksSince: () => (node.isCatchingUp() ? (catchUp?.since ?? lostCopy) : undefined),
     followers: () => followers,
-    lastRows: (sequence) => keyStats.rowsAtEnd({ incarnation, sequence }, walks.volatileKeys),
+    lastRows: (sequence) => [
+      ...keyStats.rowsAtEnd({ incarnation, sequence }, walks.volatileKeys),
+      ...(cacheDisk?.lastRows(sequence) ?? []),
+    ],
   })
   const saved = storage.keyStats ?? storage.rowStats
   const keyStats: KeyStats = new KeyStats(memory, trees.partitions, ports.wall(), saved, {
@@ -140,7 +146,8 @@ function openWritePath(ports: StoragePorts, storage: NodeStorage, node: EngineCo
   const storedKeys = new StoredKeys(ports, storage, journal, hashOf)
   const indexBuilder = new IndexBuilder(ports, storage, { indexes, journal, admission, hashOf })
   const followers = [storedKeys, indexBuilder]
-  const derived = new DerivedData(storage, keyStats, indexes)
+  const cacheUsage = ports.cacheDisk && new CacheUsage()
+  const derived = new DerivedData(storage, keyStats, indexes, cacheUsage)
   const logged = new LoggedCopies(store, journal, (key) => objectRow(trees.partitionOf(hashOf(key)), key))
   const { volatileKeys } = walks
   const objects = new NodeObjects(
@@ -152,6 +159,13 @@ function openWritePath(ports: StoragePorts, storage: NodeStorage, node: EngineCo
     volatileKeys,
     logged,
     changes,
+  )
+  const cacheDisk = openCacheDisk(
+    ports,
+    storage,
+    node,
+    objects,
+    cacheUsage && { usage: cacheUsage, journal, admission, keyStats },
   )
   const helpers = { hashOf, deliver, isDeleted: (key: Key) => journal.isDeleted(key) }
   return {
@@ -166,7 +180,27 @@ function openWritePath(ports: StoragePorts, storage: NodeStorage, node: EngineCo
     indexes,
     storedKeys,
     indexBuilder,
+    cacheDisk,
   }
+}
+
+function openCacheDisk(
+  ports: StoragePorts,
+  storage: NodeStorage,
+  { cluster, isCatchingUp }: EngineContext,
+  objects: NodeObjects,
+  parts: Pick<CacheDiskParts, 'usage' | 'journal' | 'admission' | 'keyStats'> | undefined,
+): CacheDisk | undefined {
+  if (ports.cacheDisk === undefined || parts === undefined) return undefined
+  const cacheDisk = new CacheDisk(ports, ports.cacheDisk, storage, {
+    ...parts,
+    ring: () => cluster.knownRing,
+    isCatchingUp,
+    evict: (partition, key, row, isLive) =>
+      objects.evictFromStore(partition, key, hashInRing(cluster.knownRing, key), row, isLive),
+  })
+  objects.cacheDisk = cacheDisk
+  return cacheDisk
 }
 
 function openPartitions(

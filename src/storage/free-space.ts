@@ -7,10 +7,19 @@ import { join } from 'node:path'
 const partBytes = 1024 * 1024
 const reserveBytes = 16 * 1024 * 1024
 
-/** Returns the free space that the file system reports, which ignores quotas. */
+export interface DiskSpace {
+  readonly freeBytes: number
+  readonly sizeBytes: number
+}
+
+/** Returns the space that the file system reports, which ignores quotas. */
+export async function diskSpace(dir: string): Promise<DiskSpace> {
+  const { bavail, blocks, bsize } = await statfs(dir)
+  return { freeBytes: bavail * bsize, sizeBytes: blocks * bsize }
+}
+
 export async function freeDiskBytes(dir: string): Promise<number> {
-  const { bavail, bsize } = await statfs(dir)
-  return bavail * bsize
+  return (await diskSpace(dir)).freeBytes
 }
 
 /** Whether `bytes` can be written to this directory. */

@@ -48,6 +48,9 @@ export const membershipRow: RowKey = 'm:membership'
 /** The estimated bytes of deleted rows in RocksDB's tables, in decimal. Earlier releases ignore it. */
 export const garbageRow: RowKey = 'm:garbage'
 
+/** The sizes of the kept caches (runtime/cache-disk/cache-usage.ts). Earlier releases ignore it. */
+export const cacheUsageRow: RowKey = 'm:caches'
+
 /** Format 1 differs only in `isClockOnly`, and can still be read. */
 const format = 2
 const writer = new Writer(64)

@@ -159,6 +159,7 @@ function render(first: ClusterStatus, second: ClusterStatus): string[] {
   return [
     ...head,
     ...lines,
+    ...cacheDiskLines(second.nodes),
     ...second.nodes.flatMap(keyListLines),
     ...second.nodes.flatMap(buildLines),
     '',
@@ -172,6 +173,11 @@ function overloadLines(first: ClusterStatus, second: ClusterStatus): string[] {
   if (waiting === 0 && shed === 0) return []
   const recent = shed - first.requestsShed
   return [`overload: ${waiting} requests are waiting, and ${shed} were shed (${recent} in the last second)`]
+}
+
+function cacheDiskLines(nodes: ClusterStatus['nodes']): string[] {
+  const total = nodes.reduce((sum, { cacheDiskBytes = 0 }) => sum + cacheDiskBytes, 0)
+  return total === 0 ? [] : [`kept caches hold ${bytes(total)} on disk`]
 }
 
 function keyListLines({ node, listsAutomatic = 0 }: ClusterStatus['nodes'][number]): string[] {

@@ -40,6 +40,7 @@ const node = record(
   {
     state: string,
     complete: boolean,
+    cacheDiskBytes: optional(number),
     listsAutomatic: optional(number),
     listsBuilding: optional(number),
     listsBuiltPercent: optional(number),

@@ -44,6 +44,8 @@ export interface NodeStatus {
   readonly bufferBytes: number
   /** Bytes in memory that have not been flushed to RocksDB yet. */
   readonly dirtyBytes: number
+  /** The size of the entries that caches with `keep: 'restart'` have in the node's store, in bytes. */
+  readonly cacheDiskBytes: number
   /** Live objects evicted from memory. In a bucket with durability `'memory'`, each is a lost replica. */
   readonly evictions: number
   /** The size of the thread's JavaScript heap, in bytes. */

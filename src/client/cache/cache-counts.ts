@@ -42,6 +42,11 @@ export class CacheCounts {
     this.values[this.at + places.loadMs]! += ms
   }
 
+  /** The size of the cache's entries in the stores of all nodes. */
+  get diskBytes(): number {
+    return this.counters.groups('cacheDisk').find(({ name }) => name === this.name)?.values[0] ?? 0
+  }
+
   /** The totals of all threads. */
   get stats(): Pick<CacheStats, Field> {
     const group = this.counters.groups('cache').find(({ name }) => name === this.name)

@@ -410,6 +410,7 @@ export class ClusterCache<T> implements Cache<T>, TierChanges {
       entries: use?.objects,
       bytes: use?.bytes,
       evictions: use?.evictions,
+      diskBytes: this.context.settings.keep === 'restart' ? this.context.counts.diskBytes : undefined,
       decodedBytes: this.context.decoded?.bytes ?? 0,
     }
   }

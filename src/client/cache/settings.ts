@@ -17,11 +17,12 @@ const defaults = {
   patience: Number.POSITIVE_INFINITY,
   timeout: 30_000,
   retryAfter: 1_000,
+  disk: 0,
 }
-const timeFields = Object.keys(defaults) as (keyof typeof defaults)[]
+const numberFields = Object.keys(defaults) as (keyof typeof defaults)[]
 /** `keep` and `memory` are not reported as leftovers, because the data directory stores them. */
 const reportedDefaults = { ...defaults, home: 'none' }
-const reportedFields = [...timeFields, 'home'] as const
+const reportedFields = [...numberFields, 'home'] as const
 
 export class CacheSettings {
   readonly codec: 'auto' | 'bytes'
@@ -47,7 +48,7 @@ export class CacheSettings {
 
   /** Applies the given options for all threads. They must already have been validated. */
   apply(options: CacheOptions<never>): void {
-    for (const field of timeFields) {
+    for (const field of numberFields) {
       const value = options[field]
       if (value !== undefined) this.table.set(this.row, field, value)
     }
@@ -110,6 +111,11 @@ export class CacheSettings {
     return this.given('retryAfter') ?? defaults.retryAfter
   }
 
+  /** The disk budget in bytes, or 0. The nodes read it from the table themselves. */
+  get disk(): number {
+    return this.given('disk') ?? defaults.disk
+  }
+
   /** Undefined if no thread of this process has opened the cache. */
   get keep(): 'process' | 'restart' | undefined {
     const given = this.given('keep')
@@ -128,7 +134,18 @@ export class CacheSettings {
 
   /** The settings as a plain object, for `console.log`. */
   get plain(): object {
-    const { ttl, stale, grace, jitter, patience, timeout, retryAfter, keep, codec } = this
-    return { ttl, stale, grace, jitter, patience, timeout, retryAfter, keep, codec }
+    const { ttl, stale, grace, jitter, patience, timeout, retryAfter, keep, codec, disk } = this
+    return {
+      ttl,
+      stale,
+      grace,
+      jitter,
+      patience,
+      timeout,
+      retryAfter,
+      keep,
+      codec,
+      ...(disk > 0 && { disk }),
+    }
   }
 }

@@ -10,7 +10,14 @@ import { areDecisionsLogged } from '../cluster/standard-error.js'
 
 type LoggedEvents = Pick<
   MachineEvents,
-  'silent' | 'returned' | 'storeDamaged' | 'storeRepaired' | 'dataLost' | 'storeKept' | 'hintsLost'
+  | 'silent'
+  | 'returned'
+  | 'storeDamaged'
+  | 'storeRepaired'
+  | 'dataLost'
+  | 'storeKept'
+  | 'hintsLost'
+  | 'cacheDiskLow'
 >
 
 export function loggedEvents(log: ClusterSettings['log']): LoggedEvents {
@@ -37,6 +44,11 @@ export function loggedEvents(log: ClusterSettings['log']): LoggedEvents {
     },
     storeKept: (node, reason) =>
       log('error', `the store of node ${node} is corrupt and was left as it is: ${reason}`),
+    cacheDiskLow: () =>
+      log(
+        'warn',
+        "the disk of the data directory is nearly full, so caches with keep: 'restart' evict their oldest entries from it, and keep new values only in memory until there is room. Free some space, or give these caches a budget with the disk option",
+      ),
     hintsLost: (node, count) => {
       const what = `node ${node} has lost ${count} hints (refused, dropped or corrupt)`
       log('warn', `${what}; anti-entropy repairs the replicas that miss these writes`)

@@ -86,6 +86,7 @@ function nodeStatuses(client: ClientThread, ring: Ring, n: number, at: Millis): 
       objects: counter('objects'),
       bufferBytes: counter('bufferBytes'),
       dirtyBytes: counter('dirtyBytes'),
+      cacheDiskBytes: counter('cacheDiskBytes'),
       evictions: counter('evictions'),
       heapBytes: counter('heapBytes'),
       listEntries: counter('listEntries'),

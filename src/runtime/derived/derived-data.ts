@@ -1,12 +1,13 @@
 // The one place through which a change to an object reaches everything that a node derives from its objects:
-// the hash trees, the statistics, the indexes, the shadowed values and the derived rows. Hints have
-// none.
+// the hash trees, the statistics, the indexes, the shadowed values, the sizes of caches and the derived
+// rows. Hints have none.
 //
 // Invariant: each method is called before the object buffer changes, because `before` points into it.
 
 import type { Key, Millis, Partition } from '../../base/units.js'
 import type { RowSignature } from '../../core/merkle/signature.js'
 import type { Located } from '../../core/versions/encoded-object.js'
+import type { CacheUsage } from '../cache-disk/cache-usage.js'
 import type { Indexes } from '../indexes/indexes.js'
 import type { KeyStats } from '../key-stats/key-stats.js'
 import type { NodeStorage } from '../ports.js'
@@ -16,6 +17,7 @@ export class DerivedData {
     private readonly storage: NodeStorage,
     private readonly keyStats: KeyStats,
     private readonly indexes: Indexes,
+    private readonly cacheUsage?: CacheUsage,
   ) {}
 
   /** Undefined means that there is no object. Returns the signature of `before`, until the next call. */
@@ -31,6 +33,7 @@ export class DerivedData {
     const stored = trees.update(hash, before, after, now)
     this.keyStats.update(partition, key, hash, before, after, stored, trees.signatureAfter)
     this.indexes.update(key, hash, before, after)
+    this.cacheUsage?.objectChanged(partition, key, before, after)
     if (before !== undefined) {
       derived.replacing(key, hash, before)
       derived.shrunk.noteChange(key, hash, before, after)

@@ -29,6 +29,7 @@ const fields = [
   'keep',
   'tier',
   'home',
+  'disk',
 ] as const
 export type CacheField = (typeof fields)[number]
 
@@ -59,6 +60,16 @@ const seeds = [
   [0x6f70_7473, 0x6361_6368],
 ] as const
 
+function hashOfName(name: string): bigint {
+  const [first, second] = seeds.map((seed) => hashKey(seed, name) >>> 0) as [number, number]
+  return BigInt.asIntN(64, (BigInt(first) << 32n) | BigInt(second)) || 1n
+}
+
+/** Returns the offset of the entry that a search for this hash tries at this step. */
+function probe(hash: bigint, step: number): number {
+  return ((Number(BigInt.asUintN(64, hash) >> 32n) + step) % limits.cachesMax) * entrySize
+}
+
 export function createCacheOptions(): SharedArrayBuffer {
   return createSharedMemory('options of caches', doublesAll * 8 + settersAll * 2)
 }
@@ -80,15 +91,25 @@ export class CacheOptionsTable {
 
   /** Returns the offset of a cache's entry, creating the entry on first use. */
   entryOf(name: string): number {
-    const [first, second] = seeds.map((seed) => hashKey(seed, name) >>> 0) as [number, number]
-    return this.entryOfHash(BigInt.asIntN(64, (BigInt(first) << 32n) | BigInt(second)) || 1n)
+    return this.entryOfHash(hashOfName(name))
+  }
+
+  /** Like `entryOf`, but returns undefined if no thread has opened the cache. */
+  find(name: string): number | undefined {
+    const hash = hashOfName(name)
+    for (let step = 0; step < limits.cachesMax; step++) {
+      const at = probe(hash, step)
+      const known = Atomics.load(this.integers, at)
+      if (known === hash) return at
+      if (known === 0n) break
+    }
+    return undefined
   }
 
   /** Returns the offset of a cache's entry, given the hashes of its name (`hashOf`). */
   entryOfHash(hash: bigint): number {
-    const first = Number(BigInt.asUintN(64, hash) >> 32n)
     for (let step = 0; step < limits.cachesMax; step++) {
-      const at = ((first + step) % limits.cachesMax) * entrySize
+      const at = probe(hash, step)
       const known = Atomics.compareExchange(this.integers, at, 0n, hash)
       if (known === 0n || known === hash) return at
     }

@@ -115,6 +115,8 @@ const counterNames = [
   'partitionsToDelete',
   'requestsWaiting',
   'requestsShed',
+  'cacheDiskBytes',
+  'cacheDiskLow',
 ] as const
 
 export type CounterName = (typeof counterNames)[number]
@@ -162,6 +164,8 @@ export const fieldsOf = {
     'conflicts',
     'abortedOthers',
   ],
+  /** The size of a kept cache's entries in a node's store. */
+  cacheDisk: ['bytes'],
 } as const satisfies Readonly<Record<string, readonly string[]>>
 
 export type GroupKind = keyof typeof fieldsOf
@@ -292,6 +296,14 @@ export class Counters {
     // Publish the count after the name, so that no reader sees a group without one.
     Atomics.store(this.words, (thread * entrySize + groupCountAt) * 2, groups.length + 1)
     return at
+  }
+
+  /** Sets the counters of the thread's groups of this kind to 0. */
+  resetGroups(thread: NodeId, kind: GroupKind): void {
+    for (const [index, group] of this.groupsOf(thread).entries()) {
+      const at = groupIndex(thread, index)
+      if (group.kind === kind) this.values.fill(0, at, at + fieldsMax)
+    }
   }
 
   private groupsOf(thread: NodeId): Group[] {

@@ -2,6 +2,8 @@
 // thread can read them without sending a message.
 
 import { getHeapStatistics } from 'node:v8'
+import { cacheBucketPrefix } from '../../base/internal-key.js'
+import { getOrInsert } from '../../base/maps.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import { type Lateness, sliceReasons } from '../background/admission.js'
@@ -65,6 +67,22 @@ function cleanupReporter(status: StatusTable, node: NodeId, { cluster, vnodes }:
   }
 }
 
+/** Publishes the sizes of the kept caches, each in its own group of counters. */
+function cacheDiskReporter(status: StatusTable, node: NodeId, { engine: { cacheDisk } }: NodeDispatcher) {
+  const { counters } = status
+  const places = new Map<string, number>()
+  counters.resetGroups(node, 'cacheDisk')
+  return (): void => {
+    if (cacheDisk === undefined) return
+    status.setCounter(node, 'cacheDiskLow', cacheDisk.wasShortOfSpace ? 1 : 0)
+    status.setCounter(node, 'cacheDiskBytes', cacheDisk.usage.totalBytes)
+    for (const { bucket, stored } of cacheDisk.usage.byBucket.values()) {
+      const create = () => counters.group(node, 'cacheDisk', bucket.slice(cacheBucketPrefix.length))
+      counters.values[getOrInsert(places, bucket, create)] = Math.max(0, stored.total)
+    }
+  }
+}
+
 /** Starts reporting. Stop the returned timer to end it. */
 export function startReporting(
   status: StatusTable,
@@ -79,6 +97,7 @@ export function startReporting(
   let syncDue = now()
   let recoveredAt = status.startCount(node) > 1 ? now() + recoveryMs : 0
   const reportCleanup = cleanupReporter(status, node, dispatcher)
+  const reportCacheDisk = cacheDiskReporter(status, node, dispatcher)
   const report = () => {
     const at = now()
     if (at > windowEnds) {
@@ -96,6 +115,8 @@ export function startReporting(
     const { counters } = dispatcher
     const { journal, admission, indexes } = dispatcher.engine
     status.setCounter(node, 'loopDelayMs', Math.round(delayMax))
+    // A node that sees this epoch must also see the leftovers of its ring change.
+    reportCleanup(at)
     status.setCounter(node, 'ringEpoch', dispatcher.cluster.ringEpoch)
     status.setCounter(node, 'stampFloor', journal.stampFloor)
     status.setCounter(node, 'purgedUntil', journal.purgedUntil)
@@ -119,7 +140,7 @@ export function startReporting(
     for (const [name, value] of Object.entries(indexes.report()))
       status.setCounter(node, name as CounterName, value)
     reportHints(status, node, dispatcher)
-    reportCleanup(at)
+    reportCacheDisk()
     if (at > syncDue) {
       syncDue = at + syncEveryMs
       // Avoid `process.memoryUsage`, which opens a file. With no file descriptors left, it would throw and

@@ -1,8 +1,8 @@
 // Makes RocksDB discard deleted rows. RocksDB does not know the size of the value that a write replaces, so
 // this file adds up the sizes that the node reports, and keeps the sum in a row.
 //
-// Invariant: a manual compaction runs only when a third of the tables is estimated to be garbage, so it
-// writes at most three bytes per deleted byte. A wrong estimate costs only time or space.
+// Invariant: a manual compaction runs only when a third of the tables is estimated to be garbage, or a fifth
+// on request, which bounds the bytes written per deleted byte. A wrong estimate costs only time or space.
 
 import { isBytes } from '../../base/bytes.js'
 import { type CompactionRun, type Compactor, garbageBytesMin } from '../compaction.js'
@@ -13,6 +13,7 @@ import type { Store, Write } from '../store.js'
 import type { Database } from './binding.js'
 
 const garbageShare = 1 / 3
+const requestedGarbageShare = 1 / 5
 /**
  * The binding cannot cancel a manual compaction, and a key range does not bound its size. A larger store is
  * therefore only flushed. RocksDB then weighs the deletion markers, and compacts on its own threads.
@@ -87,21 +88,29 @@ export class TableCompactor implements Compactor {
     return (isClosing ? this.garbage : shrunkBytes) >= tables * garbageShare
   }
 
+  async isWorthwhile(garbageBytes: number): Promise<boolean> {
+    const rows =
+      (await this.property('live-sst-files-size')) + (await this.property('cur-size-all-mem-tables'))
+    return garbageBytes >= Math.min(rows, manualBytesMax) * requestedGarbageShare
+  }
+
   async compact(run: CompactionRun): Promise<boolean> {
     const { database, garbage } = this
     const unflushed = await this.property('cur-size-all-mem-tables')
-    // RocksDB refuses all writes after it has run out of space, so assume that every row is live.
-    const output = Math.min(manualBytesMax, unflushed + (await this.property('live-sst-files-size')))
+    // RocksDB refuses all writes after it has run out of space, so assume that every row is live. A request
+    // follows its deletions at once, so their rows are still there.
+    const rows = unflushed + (await this.property('live-sst-files-size'))
+    const output = Math.min(manualBytesMax, run.isRequested ? Math.max(0, rows - garbage) : rows)
     if (!(await reportsDiskSpace(this.dir, unflushed + output))) return false
     this.onSwitch()
     await database.flush()
     const tables = await this.property('live-sst-files-size')
     const half = Math.ceil(garbage / 2)
     if (tables > manualBytesMax) {
-      const isCutShort = run.isClosing && !(await this.awaitOwnCompactions(run))
+      const isCutShort = (run.isClosing || run.isRequested) && !(await this.awaitOwnCompactions(run))
       // The next few shutdowns wait again, but not all of them.
       this.subtract(isCutShort ? half : garbage)
-    } else if (garbage >= tables * garbageShare) {
+    } else if (run.isRequested || garbage >= tables * garbageShare) {
       if (!run.mayContinue(tables / readBytesPerMs + Math.max(0, tables - garbage) / writtenBytesPerMs)) {
         // RocksDB's own compactions may use the remaining time, because closing cancels them.
         await this.awaitOwnCompactions(run)

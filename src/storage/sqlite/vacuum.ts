@@ -30,6 +30,10 @@ export class Vacuum implements Compactor {
     return !isClosing && shrunkBytes >= this.bytesOf('page_count') * shrunkShare
   }
 
+  async isWorthwhile(garbageBytes: number): Promise<boolean> {
+    return this.isDue(garbageBytes, false)
+  }
+
   async compact(run: CompactionRun): Promise<boolean> {
     if (!(await reportsDiskSpace(this.dir, 0))) return false
     // The loop also ends if a tool has turned `auto_vacuum` off.
