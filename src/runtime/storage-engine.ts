@@ -33,6 +33,7 @@ import { IndexMemory } from './indexes/index-memory.js'
 import { IndexReader } from './indexes/index-reader.js'
 import { Indexes } from './indexes/indexes.js'
 import { Census } from './key-stats/census.js'
+import { ExpiredKeys } from './key-stats/expired-keys.js'
 import { KeyStats } from './key-stats/key-stats.js'
 import { NodeObjects } from './node-objects.js'
 import { PendingReads } from './pending-reads.js'
@@ -53,7 +54,7 @@ export interface Task {
 /** The engine's view of the node that it serves. */
 export interface EngineContext {
   readonly router: Pick<Router, 'clock' | 'receive' | 'release'>
-  readonly cluster: Pick<ClusterView, 'knownRing'>
+  readonly cluster: Pick<ClusterView, 'ring' | 'knownRing'>
   readonly isCatchingUp: () => boolean
   /** Returns the partitions in which the node may be missing writes. */
   readonly lacking: () => readonly Partition[]
@@ -132,10 +133,12 @@ function openWritePath(ports: StoragePorts, storage: NodeStorage, node: EngineCo
     ],
   })
   const saved = storage.keyStats ?? storage.rowStats
+  const expiredKeys = new ExpiredKeys(ports.thread, () => cluster.ring)
   const keyStats: KeyStats = new KeyStats(memory, trees.partitions, ports.wall(), saved, {
     vanished: (entry) => indexes.evicted(entry),
     leftInStore: (partition, ends) => expiries.note(partition, ends),
     expired: ({ bytes, hash, keyAt, valueAt, end }) => {
+      expiredKeys.note(hash, bytes, keyAt)
       if (changes.hasEvents)
         expiries.expired(latin1Slice(bytes, keyAt, valueAt) as Key, hash, bytes.subarray(valueAt, end))
     },
@@ -175,6 +178,7 @@ function openWritePath(ports: StoragePorts, storage: NodeStorage, node: EngineCo
     admission,
     changes,
     expiries,
+    expiredKeys,
     keyStats,
     walks,
     indexes,

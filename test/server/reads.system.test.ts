@@ -73,3 +73,18 @@ test('in a pipeline that arrives as one chunk, each GET sees the effects of the 
   }
   expect((await serving.end('SIGTERM')).status).toBe(0)
 })
+
+test('INFO counts each expired key once, whatever its number of replicas', async () => {
+  const serving = await serve('--dir', temporary(), '--nodes', '3', '--partitions', '16', '--memory', '32')
+  const connection = await Connection.open(serving.port)
+  const say = (line: string) => connection.say(...line.split(' '))
+  const expired = async () => /expired_keys:(\d+)/.exec(String(await say('INFO stats')))?.[1]
+  expect(await expired()).toBe('0')
+  await say('RS.BUCKET @1 N 1 R 1 W 1 DW 1')
+  for (const database of [0, 1]) {
+    await say(`SELECT ${database}`)
+    for (const line of ['SET lasting v EX 1000', 'SET deleted v', 'DEL deleted']) await say(line)
+    for (let key = 0; key < 10; key++) await say(`SET k${key} v PX 1000`)
+  }
+  await expect.poll(expired).toBe('20')
+})

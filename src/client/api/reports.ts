@@ -48,6 +48,11 @@ export interface NodeStatus {
   readonly cacheDiskBytes: number
   /** Live objects evicted from memory. In a bucket with durability `'memory'`, each is a lost replica. */
   readonly evictions: number
+  /**
+   * Keys that have expired in this node's memory since its last restart. Only a key's first primary counts
+   * it, and caches, locks and transactions are left out.
+   */
+  readonly expired: number
   /** The size of the thread's JavaScript heap, in bytes. */
   readonly heapBytes: number
   /** The entries of indexes and key orders that the node holds in memory. */

@@ -88,6 +88,7 @@ function nodeStatuses(client: ClientThread, ring: Ring, n: number, at: Millis): 
       dirtyBytes: counter('dirtyBytes'),
       cacheDiskBytes: counter('cacheDiskBytes'),
       evictions: counter('evictions'),
+      expired: counter('expired'),
       heapBytes: counter('heapBytes'),
       listEntries: counter('listEntries'),
       listBytes: counter('listBytes'),

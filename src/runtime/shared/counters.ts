@@ -86,6 +86,7 @@ const counterNames = [
   'bufferBytes',
   'dirtyBytes',
   'evictions',
+  'expired',
   'heapBytes',
   'hints',
   'hintBytes',

@@ -137,6 +137,7 @@ export function startReporting(
     status.setCounter(node, 'bufferBytes', memory.liveBytes)
     status.setCounter(node, 'dirtyBytes', memory.unflushedBytes)
     status.setCounter(node, 'evictions', memory.evictions)
+    status.setCounter(node, 'expired', dispatcher.engine.expiredKeys.count)
     for (const [name, value] of Object.entries(indexes.report()))
       status.setCounter(node, name as CounterName, value)
     reportHints(status, node, dispatcher)

@@ -75,6 +75,7 @@ function stats(session: Session): Lines {
     ['total_net_input_bytes', statistics.bytesIn],
     ['total_net_output_bytes', statistics.bytesOut],
     ['rejected_connections', statistics.connectionsRejected],
+    ['expired_keys', session.server.cluster.status().nodes.reduce((sum, { expired }) => sum + expired, 0)],
     ['evicted_keys', evictedKeys(session)],
     ['keyspace_hits', statistics.hits],
     ['keyspace_misses', statistics.misses],
