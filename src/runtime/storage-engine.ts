@@ -163,13 +163,8 @@ function openWritePath(ports: StoragePorts, storage: NodeStorage, node: EngineCo
     logged,
     changes,
   )
-  const cacheDisk = openCacheDisk(
-    ports,
-    storage,
-    node,
-    objects,
-    cacheUsage && { usage: cacheUsage, journal, admission, keyStats },
-  )
+  const cacheParts = cacheUsage && { usage: cacheUsage, journal, admission, keyStats }
+  const cacheDisk = openCacheDisk(ports, storage, node, objects, cacheParts)
   const helpers = { hashOf, deliver, isDeleted: (key: Key) => journal.isDeleted(key) }
   return {
     ...helpers,
