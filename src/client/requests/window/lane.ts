@@ -63,7 +63,7 @@ export class Lane<R extends WindowedRequest> {
   private latencyMs: Millis = 0
   /** The rate at which the queue has moved, in requests per millisecond. */
   private rate = 0
-  /** The longest timeout for which the queue has proved too long, or 0 if none has since it was last empty. */
+  /** The longest timeout for which the queue has proved too long since it was last empty, or 0. */
   private exceededMs: Millis = 0
 
   get isEmpty(): boolean {

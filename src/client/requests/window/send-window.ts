@@ -161,7 +161,10 @@ export class SendWindow<R extends WindowedRequest> {
     }
     if (this.waiting === 0 || this.isScheduled) return
     this.isScheduled = true
-    this.ports.defer(this.sendWaiting)
+    this.ports.defer(() => {
+      this.isScheduled = false
+      this.sendWaiting()
+    })
   }
 
   private dequeue(place: Place<R>): void {
@@ -177,9 +180,9 @@ export class SendWindow<R extends WindowedRequest> {
     this.stalledBytes += isStalled ? lane.bytes : -lane.bytes
   }
 
-  private readonly sendWaiting = (): void => {
+  /** Sends the waiting requests for which there is room. It also runs soon after every `leave`. */
+  sendWaiting(): void {
     const at = this.ports.now()
-    this.isScheduled = false
     for (let lanes = [...this.backlog]; lanes.length > 0; ) {
       const share = Math.max(1, (this.limit.requests - this.sent + this.stalledSent) / lanes.length)
       lanes = lanes.filter((lane) => this.takeTurn(lane, share, at))
