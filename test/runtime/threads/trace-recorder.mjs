@@ -171,6 +171,8 @@ class Trace {
       // Nor does a simulated node have a thread pool for its flushes to wait for.
       pacesFlushes: false,
       probePool: undefined,
+      // It has no real disk whose free space it could measure either.
+      cacheDisk: undefined,
       now: this.drawn('now', ports.now),
       wall: this.drawn('wall', ports.wall),
       random: this.drawn('random', ports.random),
