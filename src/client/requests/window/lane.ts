@@ -44,6 +44,10 @@ const smoothing = 1 / 16
 const latencyFactor = 2
 /** It also needs a tenth of its timeout, up to this much, because latency varies. */
 const reserveMs: Millis = 500
+/** Queues at the nodes can suddenly grow by this multiple, when refusals start to compete for the CPU. */
+const queueMargin = 2
+/** Even a steady latency claims at most this share of a timeout, so that a new request is still tried. */
+const steadyShareMax = 0.75
 /** An overloaded lane admits only as many requests as it can send within this share of their timeout. */
 const queueShare = 0.4
 
@@ -61,6 +65,11 @@ export class Lane<R extends WindowedRequest> {
   /** The shortest latency, which is what a request takes without queueing. */
   baseMs: Millis = Number.POSITIVE_INFINITY
   private latencyMs: Millis = 0
+  /** When the current round trip began, and how long the last one took. */
+  private roundAt: Millis = 0
+  private roundMs: Millis = 0
+  /** The shorter of the last two round trips. A single pause lengthens only one of them. */
+  private steadyMs: Millis = 0
   /** The rate at which the queue has moved, in requests per millisecond. */
   private rate = 0
   /** The longest timeout for which the queue has proved too long since it was last empty, or 0. */
@@ -74,19 +83,29 @@ export class Lane<R extends WindowedRequest> {
     this.progressAt = at
     this.baseMs = Math.min(this.baseMs, latencyMs)
     this.latencyMs += (latencyMs - this.latencyMs) * smoothing
+    if (at - latencyMs < this.roundAt) return
+    this.steadyMs = Math.min(this.roundMs, latencyMs)
+    this.roundMs = latencyMs
+    this.roundAt = at
   }
 
   /**
    * Whether a request that is sent now might miss its deadline. The latency after a pause says little about
    * the next request, so it can claim only a quarter of the timeout. An overloaded lane always leaves that
-   * much, because it has other requests to send instead.
+   * much, because it has other requests to send instead. A steady latency can claim more.
    */
   isTooLate({ envelope: { deadline }, begunAt }: R, at: Millis): boolean {
     const timeoutMs = deadline - begunAt
     const latencyMs = Math.max(this.latencyMs, at - (this.sent.first?.since ?? at))
     const neededMs = Math.min(latencyFactor * latencyMs, Math.max(reserveMs, timeoutMs / 4))
     const spareMs = this.isOverloadedFor(timeoutMs) ? timeoutMs / 4 : Math.min(reserveMs, timeoutMs / 10)
-    return deadline - at < Math.max(neededMs, spareMs)
+    return deadline - at < Math.max(neededMs, spareMs, this.steadyNeedMs(timeoutMs))
+  }
+
+  /** Only the queueing varies, so the latency of a slow disk needs no margin. */
+  private steadyNeedMs(timeoutMs: Millis): Millis {
+    const queuedMs = Math.max(0, this.steadyMs - 2 * this.baseMs)
+    return Math.min(this.steadyMs + queueMargin * queuedMs, timeoutMs * steadyShareMax)
   }
 
   private isOverloadedFor(timeoutMs: Millis): boolean {

@@ -144,8 +144,8 @@ export class SendWindow<R extends WindowedRequest> {
     lane.noteResponse(at - since, at)
     this.setStalled(lane, false)
     this.answeredUpTo = Math.max(this.answeredUpTo, since)
-    const timeoutMs = request.envelope.deadline - request.begunAt
-    this.limit.noteResponse(lane, { latencyMs: at - since, timeoutMs }, this.sent - this.stalledSent, at)
+    const leftMs = request.envelope.deadline - since
+    this.limit.noteResponse(lane, { latencyMs: at - since, leftMs }, this.sent - this.stalledSent, at)
     for (let old = lane.sent.first; old && old.since < since - stragglerMs; old = lane.sent.first)
       this.leave(old)
   }

@@ -15,16 +15,19 @@ export const windowMax = 4_096
 export const tickMs: Millis = 100
 /** How long requests may queue at the nodes. A shorter queue would make their batches smaller. */
 const queueMs: Millis = 200
-/** The limit grows only while requests take less than this, or than a third of their timeout. */
+/** The limit grows only while requests take less than this, or than a third of the time that they have. */
 const growthMs: Millis = 1_000
 /** How often a request with two round trips waits for this thread's event loop. */
 const pausesPerRequest = 4
+/** Pauses excuse at most this share of a request's time, because a thread's requests also make it pause. */
+const pausesShareMax = 1 / 16
 /** The limit starts over after this long with few requests, because the next burst may be slower. */
 const quietMs: Millis = 1_000
 
 interface Response {
   readonly latencyMs: Millis
-  readonly timeoutMs: Millis
+  /** The time that the request had left when it was sent. */
+  readonly leftMs: Millis
 }
 
 export class WindowLimit {
@@ -55,18 +58,19 @@ export class WindowLimit {
   /** A request that just misses a sync of the disk takes twice `baseMs`, however few are in flight. */
   noteResponse(
     lane: { baseMs: Millis },
-    { latencyMs, timeoutMs }: Response,
+    { latencyMs, leftMs }: Response,
     inFlight: number,
     at: Millis,
   ): void {
     if (inFlight >= windowMin) this.busyAt = at
-    const pausesMs = pausesPerRequest * Math.max(this.pauseMs, this.lateness(at))
+    const pauseMs = Math.max(this.pauseMs, this.lateness(at))
+    const pausesMs = Math.min(pausesPerRequest * pauseMs, leftMs * pausesShareMax)
     const excessMs = latencyMs - queueMs - 2 * lane.baseMs - pausesMs
     if (excessMs > 0) {
       // So few requests form no long queue, so the nodes have become slower.
       if (inFlight <= windowMin && this.requests === windowMin) lane.baseMs += excessMs / 2
       else if (inFlight >= windowMin) this.requests = Math.max(windowMin, this.requests - 0.5)
-    } else if (2 * inFlight >= this.requests && latencyMs < Math.max(growthMs, timeoutMs / 3))
+    } else if (2 * inFlight >= this.requests && latencyMs < Math.max(growthMs, leftMs / 3))
       this.requests = Math.min(windowMax, this.requests + 1)
   }
 }
