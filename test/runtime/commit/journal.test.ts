@@ -93,8 +93,17 @@ describe('group commit', () => {
     expect(journal.idle).toBe(true)
   })
 
+  /** Returns a journal that has just committed a batch, so that further writes are worth waiting for. */
+  function afterBatch() {
+    const driven = bench()
+    driven.write('earlier', 'os')
+    driven.journal.pump()
+    driven.store.nextCommit().end()
+    return driven
+  }
+
   it('logs writes at level memory with the next batch', () => {
-    const { journal, store, write, buffer } = bench()
+    const { journal, store, write, buffer } = afterBatch()
     buffer('a')
     journal.pump()
     expect(store.commits).toHaveLength(0)
@@ -104,7 +113,7 @@ describe('group commit', () => {
   })
 
   it('logs a write that no client waits for at the next due time of the journal', () => {
-    const { journal, store, clock, memory } = bench()
+    const { journal, store, clock, memory } = afterBatch()
     memory.put(key('a'), 1, Buffer.from('a'), 'unflushed')
     journal.write(key('a'), 1, Buffer.from('a'), 'os')
     journal.pump()
