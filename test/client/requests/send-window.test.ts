@@ -114,6 +114,35 @@ test('pauses of the sending thread do not lower the limit', () => {
   expect(window.limit.requests).toBeGreaterThan(2 * windowInitial)
 })
 
+test('long pauses do lower the limit if requests have little time', () => {
+  const { state, window, calls, answer } = start()
+  calls(20_000)
+  answer((_, at) => at === 0)
+  for (let round = 0; round < 3; round++) {
+    state.now += 800
+    window.tick()
+    answer()
+  }
+  expect(window.limit.requests).toBeLessThan(windowInitial)
+})
+
+test('while every round trip is long, no request is sent too late to finish', () => {
+  const { state, calls, answer, pass } = start()
+  const requests = calls(3_000, { timeout: 6_200 })
+  answer((_, at) => at === 0)
+  pass(7_000, () => answer(({ sentAt }) => sentAt <= state.now - 1_500))
+  expect(state.shed.length).toBeGreaterThan(0)
+  const timesLeft = requests.filter(isSent).map(({ envelope, sentAt }) => envelope.deadline - sentAt)
+  expect(Math.min(...timesLeft)).toBeGreaterThan(3_000)
+})
+
+test('the steady latency of a slow disk needs no margin', () => {
+  const { state, calls, answer, pass } = start()
+  const requests = calls(1_500, { timeout: 8_000 })
+  pass(8_000, () => answer(({ sentAt }) => sentAt <= state.now - 1_500))
+  expect(requests.every(isSent)).toBe(true)
+})
+
 test('a request is shed before its deadline, and one with a longer timeout keeps waiting', () => {
   const { state, calls, call, pass, answer } = start()
   const requests = calls(1_000)
