@@ -33,6 +33,12 @@ export const renderers = {
     durable: sustainedTable(results, 'durable'),
     writes: sustainedTable(results, 'writes'),
   }),
+  serial: (results) => ({
+    serial: markdown(
+      ['Write', 'Store', 'New, median µs', 'New, CPU', 'Warm, median µs', 'Warm, CPU'],
+      results.map(({ write, store, ...costs }) => [write, store, ...Object.values(costs).map(number)]),
+    ),
+  }),
   exact: (results) => ({ exact: exactTable(results) }),
   jobs: (results) => ({ jobs: jobsTable(results) }),
   server: (results) => ({ server: serverTable(results) }),

@@ -24,6 +24,7 @@ function benchmarks(traces) {
     'cache-aside': ['--only', 'memory', '--seconds', '6'],
     socket: [],
     sustained: [],
+    serial: [],
     server: ['--requests', '200000'],
     cache: ['--requests', '30000', '--threads', '1,4', ...withTraces],
     copies: ['--requests', '50000'],
