@@ -33,7 +33,7 @@ const leftoversEveryMs: Millis = 60_000
 /** The longest pause while replicas match: about 3 minutes per round of 256 partitions on 3 nodes (n = 3). */
 const equalPauseMsMax: Millis = 1_000
 /**
- * The pause of an idle cluster, for each node in the ring. With 256 partitions and n = 3, a round thus takes
+ * The pause of a cluster without requests, for each node in the ring. With 256 partitions and n = 3, a round thus takes
  * 17 minutes on any number of nodes.
  */
 const idlePausePerNodeMs: Millis = 2_000
@@ -138,13 +138,17 @@ function arm(state: AntiEntropyState, turn: AntiEntropyTurn): void {
   if (isArmed || state.syncRequest !== 0 || isDisabled) return
   const isIdlePause = isRoutine(state) && turn.isIdle
   const equalPause = Math.min(turn.antiEntropyEveryMs * 4 ** Math.max(0, state.equalRounds), equalPauseMsMax)
-  const idlePause = isIdlePause ? idlePausePerNodeMs * (state.ring?.nodes.length ?? 1) : 0
-  const mean = Math.max(turn.antiEntropyEveryMs, equalPause, idlePause)
+  const mean = Math.max(turn.antiEntropyEveryMs, equalPause, isIdlePause ? idlePauseOf(state, turn) : 0)
   // Jitter keeps nodes that started together from running in lockstep.
   const urgentPause = turn.objects.overloaded ? overloadedPauseMs : 0
   const pause = state.urgent.length > 0 ? urgentPause : mean * (0.5 + turn.random())
   state.timer = { due: turn.now + pause, isIdlePause }
   turn.after(pause, state.self, { type: 'anti-entropy-due' })
+}
+
+/** Light traffic gets the pace at which heavy traffic settles once the replicas have proved equal. */
+function idlePauseOf({ ring }: AntiEntropyState, turn: AntiEntropyTurn): Millis {
+  return turn.hasRecentRequests ? equalPauseMsMax : idlePausePerNodeMs * (ring?.nodes.length ?? 1)
 }
 
 function antiEntropyDue(state: AntiEntropyState, turn: AntiEntropyTurn): void {

@@ -38,12 +38,13 @@ export function isPastDeadline(
 export function addPending(state: GatewayState, pending: Pending, turn: GatewayTurn): RequestId {
   const request = nextRequest(state)
   state.pending.set(request, pending)
-  if (!state.sweeping) sweepLater(state, turn)
+  if (!state.sweeping) sweepLater(state, request, turn)
   return request
 }
 
-export function sweepLater(state: GatewayState, turn: GatewayTurn): void {
+export function sweepLater(state: GatewayState, sweptFor: RequestId, turn: GatewayTurn): void {
   state.sweeping = true
+  state.sweptFor = sweptFor
   state.sweepDue = turn.now + sweepMs
   turn.after(sweepMs, state.self, { type: 'request-sweep-due' })
 }

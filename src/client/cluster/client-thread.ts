@@ -179,6 +179,7 @@ export class ClientThread {
       wall,
       random: seededRandom(randomBytes(4).readUInt32LE(0)),
       post: (envelope) => this.transport.post(envelope),
+      endIdle: () => this.transport.endIdle(),
       outside: (envelope) => {
         if (envelope.to.kind !== 'client') outside?.(envelope)
         else if (envelope.request === 0) this.events.receive(envelope)
@@ -222,7 +223,7 @@ export class ClientThread {
   }
 
   private dispatch(envelope: Envelope): void {
-    this.transport.endIdle()
+    if (this.status.isIdle && !this.leavesIdle(envelope)) this.transport.endIdle()
     if (envelope.to.node === this.options.thread) this.dispatcher.receive(envelope)
     else {
       if (envelope.message.type === 'put') this.gateways.sent(envelope.to.node, now())
@@ -231,6 +232,12 @@ export class ClientThread {
     // A response can arrive before the event loop has turned, so a chain of requests needs the budget too.
     if (pace.isSpent()) this.loop.wake()
     else this.loop.wakeNow()
+  }
+
+  /** This thread's gateway ends the idle state itself, if a get or put to healthy nodes is overdue. */
+  private leavesIdle({ to, message: { type } }: Envelope): boolean {
+    if (to.node !== this.options.thread || (type !== 'put' && type !== 'get')) return false
+    return this.dispatcher.gateway.nodes.every((view) => view === undefined || view.state === 'up')
   }
 
   /**

@@ -59,7 +59,7 @@ export function latencyPercentile(counts: ArrayLike<number>, share: number): Mil
 
 /**
  * `beat` is the time of the last heartbeat, and `beats` is the number of heartbeats. `requestedAt` is when
- * the node last received a client request.
+ * the node last received a client request, and `busyAt` when it last had a reason to keep the cluster awake.
  */
 const counterNames = [
   'incarnation',
@@ -118,6 +118,7 @@ const counterNames = [
   'requestsShed',
   'cacheDiskBytes',
   'cacheDiskLow',
+  'busyAt',
 ] as const
 
 export type CounterName = (typeof counterNames)[number]

@@ -1,19 +1,22 @@
 // A thread's heartbeat timer. Nodes use it to publish heartbeats, and the owning thread uses it to check
 // them. It fires 20 times per second, or once per second while the cluster is idle.
 //
-// The owning thread declares the cluster idle soon after the last request (node-watch.ts). The next request
-// ends the idle state. Its client wakes every thread that has a heartbeat timer, so that a hung node is
-// detected as soon as it is needed.
+// The owning thread declares the cluster idle once traffic is light (node-watch.ts, traffic.ts). A request
+// that outlasts a sweep ends the idle state. Its gateway or coordinator wakes every thread that has a
+// heartbeat timer, so that a hung node is detected as soon as it is needed.
 //
-// Invariant: the timer fires within `heartbeatMs` after any turn, even while the cluster is idle, because a
-// heartbeat also publishes the results of background work.
+// Invariant: the timer fires soon after any turn, even while the cluster is idle, because a heartbeat also
+// publishes the results of background work.
 
 import type { Millis } from '../../base/units.js'
 import type { StatusTable } from '../shared/status-table.js'
 import { clearInterval, now, setInterval } from './clock.js'
+import { hasRecentRequests } from './traffic.js'
 
 const heartbeatMs: Millis = 50
 const idleHeartbeatMs: Millis = 1_000
+/** Under light traffic, the heartbeat after a turn waits this long, so that several requests share it. */
+const lightHeartbeatMs: Millis = 250
 
 /**
  * Returns how long a node may go without a heartbeat before it counts as slow. While the cluster is idle, the
@@ -32,9 +35,11 @@ export class HeartbeatTimer {
   private isStopped = false
   private tickedAt: Millis = now()
 
+  /** `onIdleTurn` publishes what must not wait for the next heartbeat of an idle cluster. */
   constructor(
     private readonly status: StatusTable,
     private readonly onTick: () => void,
+    private readonly onIdleTurn?: () => void,
   ) {
     this.timer = setInterval(this.tick, heartbeatMs)
   }
@@ -46,9 +51,11 @@ export class HeartbeatTimer {
 
   /** Fires immediately if the cluster is no longer idle. Call it after the thread has run turns. */
   adjust(): void {
-    if (this.isStopped) return
-    if (this.isLate) this.tick()
-    else this.setRate(heartbeatMs)
+    if (this.isStopped || !this.isSlow) return
+    if (this.isLate) return this.tick()
+    this.onIdleTurn?.()
+    if (this.everyMs === idleHeartbeatMs)
+      this.setRate(hasRecentRequests(this.status, now()) ? lightHeartbeatMs : heartbeatMs)
   }
 
   /** Fires if a long series of turns has delayed the timer, because a busy node is not a hung one. */

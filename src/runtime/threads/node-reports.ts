@@ -35,6 +35,30 @@ export function latenessOf(status: StatusTable, node: NodeId): Lateness {
   }
 }
 
+/** Publishes the counters that requests change. A restart of the node relies on the first three. */
+function reportRequests(
+  status: StatusTable,
+  node: NodeId,
+  dispatcher: NodeDispatcher,
+  memory: ObjectBuffer,
+): void {
+  const { counters } = dispatcher
+  const { journal } = dispatcher.engine
+  status.setCounter(node, 'stampFloor', journal.stampFloor)
+  status.setCounter(node, 'purgedUntil', journal.purgedUntil)
+  status.setCounter(node, 'sequence', journal.syncedSequence)
+  status.setCounter(node, 'puts', counters.puts)
+  status.setCounter(node, 'gets', counters.gets)
+  status.setCounter(node, 'replications', counters.replications)
+  status.setCounter(node, 'runCopies', counters.runCopies)
+  status.setCounter(node, 'commits', journal.counters.commits)
+  status.setCounter(node, 'fsyncs', journal.counters.syncs)
+  status.setCounter(node, 'objects', memory.objects)
+  status.setCounter(node, 'bufferBytes', memory.liveBytes)
+  status.setCounter(node, 'dirtyBytes', memory.unflushedBytes)
+  status.setCounter(node, 'evictions', memory.evictions)
+}
+
 function reportHints(status: StatusTable, node: NodeId, { actors }: NodeDispatcher): void {
   let count = 0
   let bytes = 0
@@ -98,6 +122,7 @@ export function startReporting(
   let recoveredAt = status.startCount(node) > 1 ? now() + recoveryMs : 0
   const reportCleanup = cleanupReporter(status, node, dispatcher)
   const reportCacheDisk = cacheDiskReporter(status, node, dispatcher)
+  const reportTurn = () => reportRequests(status, node, dispatcher, memory)
   const report = () => {
     const at = now()
     if (at > windowEnds) {
@@ -113,33 +138,21 @@ export function startReporting(
     if (!memory.isNodeComplete) recoveredAt = at + recoveryMs
     status.setCounter(node, 'recovering', at < recoveredAt ? 1 : 0)
     const { counters } = dispatcher
-    const { journal, admission, indexes } = dispatcher.engine
+    const { admission, indexes } = dispatcher.engine
     status.setCounter(node, 'loopDelayMs', Math.round(delayMax))
     // A node that sees this epoch must also see the leftovers of its ring change.
     reportCleanup(at)
     status.setCounter(node, 'ringEpoch', dispatcher.cluster.ringEpoch)
-    status.setCounter(node, 'stampFloor', journal.stampFloor)
-    status.setCounter(node, 'purgedUntil', journal.purgedUntil)
     status.setCounter(node, 'slices', Math.round(admission.slices))
     status.setCounter(node, 'slicesTaken', admission.taken)
     status.setCounter(node, 'slicesWaiting', admission.tasksWaiting)
     status.setCounter(node, 'slicesReason', sliceReasons.indexOf(admission.reason))
     status.setCounter(node, 'queued', dispatcher.queued)
     status.setCounter(node, 'turns', counters.turns)
-    status.setCounter(node, 'puts', counters.puts)
-    status.setCounter(node, 'gets', counters.gets)
-    status.setCounter(node, 'replications', counters.replications)
-    status.setCounter(node, 'runCopies', counters.runCopies)
-    status.setCounter(node, 'commits', journal.counters.commits)
-    status.setCounter(node, 'fsyncs', journal.counters.syncs)
-    status.setCounter(node, 'sequence', journal.syncedSequence)
-    status.setCounter(node, 'objects', memory.objects)
-    status.setCounter(node, 'bufferBytes', memory.liveBytes)
-    status.setCounter(node, 'dirtyBytes', memory.unflushedBytes)
-    status.setCounter(node, 'evictions', memory.evictions)
     status.setCounter(node, 'expired', dispatcher.engine.expiredKeys.count)
     for (const [name, value] of Object.entries(indexes.report()))
       status.setCounter(node, name as CounterName, value)
+    reportTurn()
     reportHints(status, node, dispatcher)
     reportCacheDisk()
     if (at > syncDue) {
@@ -151,7 +164,7 @@ export function startReporting(
       eachSecond(heap.used_heap_size + heap.external_memory)
     }
   }
-  const heartbeatTimer = new HeartbeatTimer(status, report)
+  const heartbeatTimer = new HeartbeatTimer(status, report, reportTurn)
   report()
   return heartbeatTimer
 }

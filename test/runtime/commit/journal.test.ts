@@ -123,6 +123,14 @@ describe('group commit', () => {
     expect(loggedIn(store.nextCommit())).toEqual(['a=a'])
   })
 
+  it('logs an isolated write at once, instead of waking up for it later', () => {
+    const { journal, store, clock, buffer } = afterBatch()
+    clock.now += 11
+    buffer('a')
+    journal.pump()
+    expect(loggedIn(store.nextCommit())).toEqual(['a=a'])
+  })
+
   it('writes a large object to its row with a marker in the log, and logs it again once it is small', () => {
     const { journal, store, write, settle } = bench()
     const large = 'x'.repeat(20_000)

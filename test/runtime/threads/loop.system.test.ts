@@ -11,7 +11,8 @@ test("the pages of the replicator's scan do not count as requests, which would t
   ]
   const transport = {
     startCount: 1,
-    noteRequests: vi.fn(),
+    status: { setCounter: vi.fn() },
+    keepAwake: vi.fn(),
     close: vi.fn(),
     gather(receive: (envelope: unknown) => void) {
       for (const message of messages) receive({ from: { kind: 'gateway' }, message })
@@ -31,5 +32,5 @@ test("the pages of the replicator's scan do not count as requests, which would t
   loop['gather']()
   expect(dispatcher.noteRequests.mock.calls.map(([requests]) => requests)).toEqual([1, 0])
   // The scan still keeps the cluster from going idle, so that a hung node is noticed.
-  expect(transport.noteRequests).toHaveBeenCalledTimes(2)
+  expect(transport.keepAwake).toHaveBeenCalledTimes(2)
 })

@@ -177,6 +177,7 @@ class Trace {
       wall: this.drawn('wall', ports.wall),
       random: this.drawn('random', ports.random),
       isIdle: this.drawn('idle', ports.isIdle),
+      hasRecentRequests: undefined,
       peers: this.drawn('peers', ports.peers),
       keepers: { hasHintsBeside: this.drawn('hints', (...args) => ports.keepers.hasHintsBeside(...args)) },
       logShifts: Object.defineProperty({ isRecovering }, 'shiftOrigin', {
