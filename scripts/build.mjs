@@ -55,7 +55,7 @@ const packages = Object.keys({ ...dependencies, ...optionalDependencies, ...peer
 
 const dist = pathToFileURL(`${root}/dist/`).href
 /** The modules that few programs load. */
-const lazy = ['client/home/create-replicator.js', 'monitor/http-server.js']
+const lazy = ['owner/home/create-replicator.js', 'monitor/http-server.js']
 /** They stay outside the bundles, as does the one whose errors the command line recognizes by class. */
 const apart = [...lazy, 'cli/terminal/arguments.js']
 /** The entry point shares these modules with the library (src/entry.ts). */

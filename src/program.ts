@@ -47,7 +47,7 @@ export function dashboardModule(): URL {
 
 /** The replication to a home. */
 export function replicatorModule(): URL {
-  return new URL('./client/home/create-replicator.js', import.meta.url)
+  return new URL('./owner/home/create-replicator.js', import.meta.url)
 }
 
 /** The list of the files and packages that a running process may still have to load. */

@@ -86,7 +86,7 @@ export async function objects() {
 
 export async function bus() {
   const { InvalidationLog } = await load('client/bus/invalidation-log')
-  const { HostBus } = await load('client/bus/host-bus')
+  const { HostBus } = await load('owner/bus/host-bus')
   const { invalidationsBucket } = await load('client/catalog/internal-buckets')
   const { namespaceSlot, slotsToLog, slotToText, tagSlot, wholeSlot } = await load(
     'runtime/shared/invalidations',

@@ -16,7 +16,7 @@ import type { GatewayTurn } from './actor.js'
 
 type Listing = Scan | CountRequest | Range | TryRange
 
-/** Applies the quorums of a managed bucket (client/catalog/managed-quorums.ts). */
+/** Applies the quorums of a managed bucket (owner/catalog/managed-quorums.ts). */
 export function withQuorums(envelope: Envelope<Get | Put>, { n, r, w }: BucketQuorums): Envelope<Get | Put> {
   const { message } = envelope
   if (message.n === n && message.w === w) return envelope

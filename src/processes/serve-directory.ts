@@ -2,8 +2,8 @@
 // they have spawned is shut down first, and its clients reattach to the server.
 
 import type { ClusterOptions } from '../client/api/api.js'
-import type { LocalCluster } from '../client/cluster/cluster.js'
-import { openCluster } from '../client/cluster/open-cluster.js'
+import type { LocalCluster } from '../owner/cluster/cluster.js'
+import { openCluster } from '../owner/cluster/open-cluster.js'
 import { checkOpening, openHolderFolder } from './holder-folder.js'
 import { HolderListener } from './holder-listener.js'
 import { type OfferedMemory, offerMemories } from './mapped-memories.js'

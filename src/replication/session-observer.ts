@@ -1,4 +1,4 @@
-// The interface through which the decider of exact buckets (client/home/exact/) follows the session with the
+// The interface through which the decider of exact buckets (owner/home/exact/) follows the session with the
 // home, and adds its own state to the heartbeats and the checkpoint. Earlier releases ignore that state.
 
 import type { Millis } from '../base/units.js'

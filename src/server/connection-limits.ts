@@ -2,7 +2,7 @@
 
 import type { Millis } from '../base/units.js'
 import type { Cluster } from '../client/api/api.js'
-import type { WithDatabases } from '../client/catalog/databases.js'
+import type { WithDatabases } from '../owner/catalog/databases.js'
 
 const MiB = 1024 * 1024
 

@@ -2,10 +2,10 @@
 
 import { expect } from 'vitest'
 import type { Key } from '../../dist/base/units.js'
-import type { LocalCluster } from '../../dist/client/cluster/cluster.js'
 import { transactionsOf } from '../../dist/client/transactions/ports.js'
 import { encodeValue } from '../../dist/client/values/codec.js'
 import type { Cluster } from '../../dist/index.js'
+import type { LocalCluster } from '../../dist/owner/cluster/cluster.js'
 import { Attempt } from '../../dist/transactions/attempt.js'
 
 /** Does what a client does that dies before or just after its commit. `undefined` deletes a key. */

@@ -4,7 +4,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { databasesInUse, openDatabase } from '../../dist/client/catalog/databases.js'
+import { databasesInUse, openDatabase } from '../../dist/owner/catalog/databases.js'
 import { openCluster, refusalOf, temporary } from '../runtime/threads/cluster-helpers.js'
 import { replaceFile } from '../storage/replace-file.js'
 import { expectRefused } from './helpers.js'

@@ -3,7 +3,7 @@
 import { withBackend } from 'bullmq'
 import { onTestFinished } from 'vitest'
 import { bullmq, connection } from '../../dist/adapters/bullmq.js'
-import type { LocalCluster } from '../../dist/client/cluster/cluster.js'
+import type { LocalCluster } from '../../dist/owner/cluster/cluster.js'
 import { until } from '../runtime/threads/cluster-helpers.js'
 
 export const patient = { timeout: 60_000 }

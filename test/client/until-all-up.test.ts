@@ -1,7 +1,7 @@
 // An open succeeds, or fails with a reason.
 
 import { expect, test } from 'vitest'
-import { untilAllUp } from '../../dist/client/cluster/until-all-up.js'
+import { untilAllUp } from '../../dist/owner/cluster/until-all-up.js'
 import { threadClock } from '../../dist/runtime/threads/clock.js'
 
 /** Each poll takes ten seconds, and sees a new view. The nodes are `lag` views behind. */

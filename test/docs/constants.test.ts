@@ -25,7 +25,6 @@ import { storeWaitMsMax } from '../../dist/client/cache/batch-stores.js'
 import { closeGraceMs } from '../../dist/client/cache/calls.js'
 import { CacheSettings } from '../../dist/client/cache/settings.js'
 import { tierGetMsMax } from '../../dist/client/cache/tier-get.js'
-import { partitionsDefault } from '../../dist/client/cluster/open-cluster.js'
 import {
   closeTimeoutMsDefault,
   forgetAfterMsDefault,
@@ -33,12 +32,13 @@ import {
 } from '../../dist/client/home/settings.js'
 import { ttlDefault as lockTtl } from '../../dist/client/lock/lease.js'
 import { comparisonMsDefault } from '../../dist/client/operator/compare.js'
-import { memberOf } from '../../dist/client/operator/membership.js'
 import { namesMax } from '../../dist/client/values/pack.js'
 import { outageMsMax } from '../../dist/lab/load/outages.js'
 import { throwawayKeysMax, throwawayValueBytesMax } from '../../dist/lab/load/throwaway-keys.js'
 import { warmUpSecondsMax } from '../../dist/lab/load/warm-up.js'
 import { monitorPortDefault } from '../../dist/monitor/http-server.js'
+import { partitionsDefault } from '../../dist/owner/cluster/open-cluster.js'
+import { memberOf } from '../../dist/owner/operator/membership.js'
 import { lingerMsDefault as linger } from '../../dist/processes/open.js'
 import { provenMs, settledMs } from '../../dist/processes/succession.js'
 import { postponeMsMax, yieldMsMax } from '../../dist/replication/purge-pace.js'

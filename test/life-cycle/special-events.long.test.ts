@@ -3,8 +3,8 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import type { LocalCluster } from '../../dist/client/cluster/cluster.js'
 import { Cluster } from '../../dist/index.js'
+import type { LocalCluster } from '../../dist/owner/cluster/cluster.js'
 import { holderOf, killHolder, options, sharedDirectory } from '../processes/members.js'
 import { temporary } from '../runtime/threads/cluster-helpers.js'
 

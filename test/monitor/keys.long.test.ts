@@ -1,10 +1,10 @@
 // Tests the dashboard's key browser against a real cluster, and in a real browser.
 
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { openDatabase } from '../../dist/client/catalog/databases.js'
 import { ClusterKeys } from '../../dist/monitor/cluster-keys.js'
 import { startMonitor } from '../../dist/monitor/http-server.js'
 import { labelOf } from '../../dist/monitor/key-labels.js'
+import { openDatabase } from '../../dist/owner/catalog/databases.js'
 import { Cluster } from '../../dist/ringspun.js'
 import { Passwords } from '../../dist/server/passwords.js'
 import { temporary } from '../runtime/threads/cluster-helpers.js'

@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { openCluster } from '../../dist/client/cluster/open-cluster.js'
+import { openCluster } from '../../dist/owner/cluster/open-cluster.js'
 import { lineOf } from '../../dist/processes/greeting.js'
 import { withSocketPath } from '../../dist/processes/holder-folder.js'
 import { HolderListener } from '../../dist/processes/holder-listener.js'

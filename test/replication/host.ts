@@ -1,8 +1,8 @@
 // A minimal host with a real replicator. It can crash at any moment, and restarts from the contents of its
 // disk.
 
-import { withoutDataTypes } from '../../dist/client/home/create-replicator.js'
 import type { StoredObject } from '../../dist/core/versions/object.js'
+import { withoutDataTypes } from '../../dist/owner/home/create-replicator.js'
 import type { Home, HomedKey } from '../../dist/replication/home.js'
 import { hostText, parseHostText } from '../../dist/replication/record.js'
 import { Replicator } from '../../dist/replication/replicator.js'

@@ -21,7 +21,6 @@ import type {
 import type { RangeOptions, RangeResult } from '../../dist/client/api/listings.js'
 import type { ClusterStatus, Comparison, Plan } from '../../dist/client/api/reports.js'
 import type { KeyCount } from '../../dist/client/bucket/count.js'
-import type { WithDatabases } from '../../dist/client/catalog/databases.js'
 import { plainValue } from '../../dist/client/types/plain-values.js'
 import type { Held } from '../../dist/client/types/typed-keys.js'
 import { apply, withExpiry } from '../../dist/core/crdt/apply.js'
@@ -31,6 +30,7 @@ import {
   type Operation as TypedOperation,
 } from '../../dist/core/crdt/operation.js'
 import { type DataType, isEmptied } from '../../dist/core/crdt/typed-value.js'
+import type { WithDatabases } from '../../dist/owner/catalog/databases.js'
 import { type FakeEvents, fakeEvents } from './fake-events.js'
 
 interface Version {

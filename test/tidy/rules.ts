@@ -30,6 +30,7 @@ export const layers = [
   'src/runtime/relay',
   'src/client',
   'src/client/testing',
+  'src/owner',
   'src/processes',
   'src/adapters',
   'src/tables',

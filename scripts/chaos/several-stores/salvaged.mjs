@@ -1,8 +1,8 @@
 // Reads a closed directory as `ringspun check` and `ringspun salvage` do, without the cost of a process.
 
-import { salvageDirectory } from '../../../dist/client/operator/salvage/salvage.js'
 import { decodeVerified } from '../../../dist/core/versions/object-codec.js'
 import { liveSiblings } from '../../../dist/core/versions/read.js'
+import { salvageDirectory } from '../../../dist/owner/operator/salvage/salvage.js'
 import { markersOf } from './history.mjs'
 
 export async function salvaged(dir) {

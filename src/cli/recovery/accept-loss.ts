@@ -2,7 +2,7 @@
 // still missing read as absent.
 
 import { logToStandardError } from '../../client/arguments/options.js'
-import { acceptLosses } from '../../client/operator/accept-losses.js'
+import { acceptLosses } from '../../owner/operator/accept-losses.js'
 import { closedDirectoryOptions } from '../connect/data-connection.js'
 import { type Option, optionLines, readArguments, UsageError } from '../terminal/arguments.js'
 import { print } from '../terminal/output.js'

@@ -5,7 +5,7 @@
 import { resolve } from 'node:path'
 import { limits } from '../../base/limits.js'
 import { logToStandardError } from '../../client/arguments/options.js'
-import { beginRestore, type Restore, type RestoreOptions } from '../../client/operator/restore.js'
+import { beginRestore, type Restore, type RestoreOptions } from '../../owner/operator/restore.js'
 import { bucketNameOf } from '../../storage/backup/frames.js'
 import { storeKinds } from '../../storage/store.js'
 import {

@@ -6,12 +6,12 @@
 import { existsSync, realpathSync } from 'node:fs'
 import { dirname, join, resolve, sep } from 'node:path'
 import { isBackedUp } from '../../client/catalog/internal-buckets.js'
-import type { BucketLoss, KeyRange } from '../../client/operator/salvage/closed-buckets.js'
+import type { BucketLoss, KeyRange } from '../../owner/operator/salvage/closed-buckets.js'
 import {
   type DirectoryReport,
   type SalvageListener,
   salvageDirectory,
-} from '../../client/operator/salvage/salvage.js'
+} from '../../owner/operator/salvage/salvage.js'
 import { writeAtomically } from '../../storage/atomic-file.js'
 import {
   type Arguments,

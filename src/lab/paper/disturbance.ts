@@ -5,7 +5,7 @@
 
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
-import type { LocalCluster } from '../../client/cluster/cluster.js'
+import type { LocalCluster } from '../../owner/cluster/cluster.js'
 import { now } from '../../runtime/threads/clock.js'
 import { runLoad } from '../load/load.js'
 import type { LoadReport, Row } from '../load/report.js'

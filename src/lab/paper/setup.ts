@@ -2,8 +2,8 @@
 
 import { randomBelow } from '../../base/random.js'
 import type { ClusterOptions } from '../../client/api/api.js'
-import type { LocalCluster } from '../../client/cluster/cluster.js'
-import { openCluster } from '../../client/cluster/open-cluster.js'
+import type { LocalCluster } from '../../owner/cluster/cluster.js'
+import { openCluster } from '../../owner/cluster/open-cluster.js'
 import type { Experiment } from '../../runtime/threads/node-task.js'
 import type { Fault } from '../../storage/faulty-store.js'
 import type { WorkloadKind } from '../load/workload.js'

@@ -2,7 +2,7 @@
 // whether V8 is still compiling, so the warm-up runs the lesson's workload in a closed loop.
 
 import type { BucketProperties } from '../../client/api/api.js'
-import type { LocalCluster } from '../../client/cluster/cluster.js'
+import type { LocalCluster } from '../../owner/cluster/cluster.js'
 import { runLoad } from '../load/load.js'
 import { needsMoreWarmUp, warmUpSecondsMax } from '../load/warm-up.js'
 import type { WorkloadKind } from '../load/workload.js'

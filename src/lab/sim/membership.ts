@@ -1,5 +1,5 @@
 // The claimant's thread in the simulated world. Its counterpart on real threads is
-// client/operator/membership.ts. It learns of membership changes through gossip, starts new nodes, and
+// owner/operator/membership.ts. It learns of membership changes through gossip, starts new nodes, and
 // requests ring changes, one at a time.
 
 import { gossipDefaults } from '../../actors/gossip/gossip.js'

@@ -1,4 +1,4 @@
-// The quorums of the buckets whose n or r has changed (client/catalog/quorum-changes.ts), in shared memory.
+// The quorums of the buckets whose n or r has changed (owner/catalog/quorum-changes.ts), in shared memory.
 // Gateways and shared reads apply them, so a transition never waits for a client of any release.
 //
 // Invariant: only the owning thread writes. Until it does, a lookup costs a single load.

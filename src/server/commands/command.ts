@@ -6,8 +6,8 @@
 
 import type { Millis } from '../../base/units.js'
 import type { Bucket, Cluster, GetResult } from '../../client/api/api.js'
-import type { ValueReads } from '../../client/bucket/value-reads.js'
 import type { ChannelListener } from '../../client/watch/subscriptions.js'
+import type { ValueReads } from '../../owner/bucket/value-reads.js'
 import type { ClientWarnings } from '../client-warnings.js'
 import type { SizeEstimate } from '../connection-limits.js'
 import type { CursorTable } from '../cursors.js'

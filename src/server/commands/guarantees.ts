@@ -1,7 +1,7 @@
 // The eviction and durability of a connection's database, expressed in Redis terms for INFO and CONFIG.
 // docs/reference/guarantees.md gives the exact guarantees.
 
-import { propertiesOfDatabase } from '../../client/catalog/databases.js'
+import { propertiesOfDatabase } from '../../owner/catalog/databases.js'
 import type { Session } from './command.js'
 
 interface Guarantees {

@@ -3,7 +3,7 @@
 // included only by name or with ALL. So is `commandstats`, as in Redis.
 
 import type { ClusterStatus } from '../../client/api/reports.js'
-import { countDatabase, databasesInUse, propertiesOfDatabase } from '../../client/catalog/databases.js'
+import { countDatabase, databasesInUse, propertiesOfDatabase } from '../../owner/catalog/databases.js'
 import type { Reply } from '../resp/reply.js'
 import { word } from './arguments.js'
 import type { Arguments, Command, Session } from './command.js'

@@ -3,12 +3,12 @@
 
 import { EventEmitter } from 'node:events'
 import { describe, expect, test } from 'vitest'
-import { AttachedThreads } from '../../../dist/client/attach/attached-threads.js'
 import { BucketFollower } from '../../../dist/client/attach/bucket-follower.js'
 import type { BucketChange, Welcome } from '../../../dist/client/attach/handle.js'
 import { PublishedRequests } from '../../../dist/client/attach/published-requests.js'
 import { Buckets } from '../../../dist/client/catalog/buckets.js'
 import { createRing } from '../../../dist/core/ring/ring.js'
+import { AttachedThreads } from '../../../dist/owner/attach/attached-threads.js'
 import { BucketLog, createBucketLog } from '../../../dist/runtime/shared/bucket-log.js'
 import { createRequestTable, RequestTable, slotOf } from '../../../dist/runtime/shared/request-table.js'
 import { StatusTable } from '../../../dist/runtime/shared/status-table.js'

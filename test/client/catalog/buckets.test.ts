@@ -2,8 +2,8 @@
 
 import { describe, expect, test } from 'vitest'
 import { BucketGenerations } from '../../../dist/client/catalog/bucket-generations.js'
-import { fitToMembers } from '../../../dist/client/catalog/fit-members.js'
 import { locksBucket } from '../../../dist/client/catalog/internal-buckets.js'
+import { fitToMembers } from '../../../dist/owner/catalog/fit-members.js'
 import { createGenerations, Generations } from '../../../dist/runtime/shared/generations.js'
 import { DiskQueue } from '../../../dist/storage/disk-steps.js'
 import { recordsBucket } from '../../../dist/transactions/ports.js'

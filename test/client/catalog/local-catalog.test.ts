@@ -1,8 +1,8 @@
 // Tests which requests may leave the owning thread: the write gate, and the wait for unstored properties.
 
 import { describe, expect, test } from 'vitest'
-import { LocalCatalog } from '../../../dist/client/catalog/local-catalog.js'
 import type { Envelope } from '../../../dist/core/protocol/envelope.js'
+import { LocalCatalog } from '../../../dist/owner/catalog/local-catalog.js'
 import { codesOf, FakeDisk, requestOf } from './helpers.js'
 
 function open() {

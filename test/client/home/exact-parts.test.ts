@@ -1,16 +1,16 @@
 // The rules by which the home decider trusts a watch, and recognizes its own puts.
 
 import { expect, it } from 'vitest'
-import { Confirmations } from '../../../dist/client/home/exact/confirmations.js'
+import type { Sibling, VersionVector } from '../../../dist/core/versions/object.js'
+import { clockTimestamp } from '../../../dist/core/versions/timestamp.js'
+import { Confirmations } from '../../../dist/owner/home/exact/confirmations.js'
 import {
   mayBeForgotten,
   objectOf,
   wasStored,
   withWriters,
   writersMax,
-} from '../../../dist/client/home/exact/entries.js'
-import type { Sibling, VersionVector } from '../../../dist/core/versions/object.js'
-import { clockTimestamp } from '../../../dist/core/versions/timestamp.js'
+} from '../../../dist/owner/home/exact/entries.js'
 
 function version(actor: number, counter: number, second: number): Sibling {
   const stamp = clockTimestamp(1_000 * second)

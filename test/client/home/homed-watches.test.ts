@@ -3,11 +3,11 @@
 import { expect, test } from 'vitest'
 import { Writer } from '../../../dist/base/bytes.js'
 import type { Key } from '../../../dist/base/units.js'
-import { HomedWatches } from '../../../dist/client/home/local-copies.js'
 import { ClientEvents, type ClientEventsPorts } from '../../../dist/client/watch/client-events.js'
 import { singleAddress } from '../../../dist/core/protocol/address.js'
 import { writeCopy } from '../../../dist/core/protocol/changes-codec.js'
 import { type Envelope, type Message, PlainEnvelope } from '../../../dist/core/protocol/envelope.js'
+import { HomedWatches } from '../../../dist/owner/home/local-copies.js'
 import { createGenerations, Generations } from '../../../dist/runtime/shared/generations.js'
 
 const thread = 200

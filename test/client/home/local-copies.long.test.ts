@@ -2,10 +2,10 @@
 // the test itself copies objects between them.
 
 import { describe, expect, test, vi } from 'vitest'
-import type { LocalCluster } from '../../../dist/client/cluster/cluster.js'
-import { ClusterCopies } from '../../../dist/client/home/local-copies.js'
 import type { StoredObject } from '../../../dist/core/versions/object.js'
 import type { BucketOptions, ClusterOptions } from '../../../dist/index.js'
+import type { LocalCluster } from '../../../dist/owner/cluster/cluster.js'
+import { ClusterCopies } from '../../../dist/owner/home/local-copies.js'
 import { all, openCluster, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 import { expectRefused } from '../helpers.js'
 

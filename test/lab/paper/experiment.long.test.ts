@@ -1,7 +1,7 @@
 // Tests the changes that experiments make to the nodes: slow disks, and background work that does not yield.
 
 import { expect, onTestFinished, test } from 'vitest'
-import { openCluster } from '../../../dist/client/cluster/open-cluster.js'
+import { openCluster } from '../../../dist/owner/cluster/open-cluster.js'
 import type { Experiment } from '../../../dist/runtime/threads/node-task.js'
 import { temporary } from '../../cli/helpers.js'
 

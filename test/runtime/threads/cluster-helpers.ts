@@ -6,8 +6,8 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished } from 'vitest'
-import type { LocalCluster } from '../../../dist/client/cluster/cluster.js'
 import { Cluster, type ClusterOptions, RingspunError } from '../../../dist/index.js'
+import type { LocalCluster } from '../../../dist/owner/cluster/cluster.js'
 import { placement } from '../../support/placement.js'
 
 export const quick: ClusterOptions = {

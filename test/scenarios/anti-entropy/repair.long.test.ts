@@ -4,8 +4,8 @@
 
 import { rmSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
-import type { LocalCluster } from '../../../dist/client/cluster/cluster.js'
 import { hashOf, partitionOf } from '../../../dist/core/ring/ring.js'
+import type { LocalCluster } from '../../../dist/owner/cluster/cluster.js'
 import { openRocksStore } from '../../../dist/storage/rocksdb/rocksdb-store.js'
 import { objectRow } from '../../../dist/storage/row-keys.js'
 import type { Store } from '../../../dist/storage/store.js'

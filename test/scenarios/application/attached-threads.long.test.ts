@@ -4,8 +4,8 @@
 import { Worker } from 'node:worker_threads'
 import { expect, test } from 'vitest'
 import { limits } from '../../../dist/base/limits.js'
-import type { LocalCluster } from '../../../dist/client/cluster/cluster.js'
 import type { ClusterStatus } from '../../../dist/index.js'
+import type { LocalCluster } from '../../../dist/owner/cluster/cluster.js'
 import { openCluster, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 import { attachedWorkers, CommandWorker, url } from './attached-workers.js'
 

@@ -6,8 +6,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Worker } from 'node:worker_threads'
 import { expect, onTestFinished } from 'vitest'
 import { randomBelow, seededRandom } from '../../../dist/base/random.js'
-import type { LocalCluster } from '../../../dist/client/cluster/cluster.js'
 import type { Bucket, GetResult } from '../../../dist/index.js'
+import type { LocalCluster } from '../../../dist/owner/cluster/cluster.js'
 import { openCluster, temporary } from '../../runtime/threads/cluster-helpers.js'
 
 const url = new URL('../../../dist/ringspun.js', import.meta.url).href

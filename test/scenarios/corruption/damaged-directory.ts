@@ -6,8 +6,8 @@ import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { expect, vi } from 'vitest'
 import { seededRandom } from '../../../dist/base/random.js'
-import type { LocalCluster } from '../../../dist/client/cluster/cluster.js'
 import type { Cluster, ClusterOptions } from '../../../dist/index.js'
+import type { LocalCluster } from '../../../dist/owner/cluster/cluster.js'
 import { openCluster, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 
 export const keys = Array.from({ length: 40 }, (_, at) => `k${10 + at}`)

@@ -2,7 +2,7 @@
 // that those releases did not store. test/fixtures/make-release.mjs describes the contents.
 
 import { expect, test } from 'vitest'
-import type { LocalCluster } from '../../../dist/client/cluster/cluster.js'
+import type { LocalCluster } from '../../../dist/owner/cluster/cluster.js'
 import { readPacked, unpack } from '../../fixtures/packed-directory.js'
 import { openCluster, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 

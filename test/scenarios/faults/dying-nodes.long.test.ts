@@ -2,7 +2,7 @@
 // repeatedly is marked as failed. `npm run chaos` covers nodes that die under load.
 
 import { expect, test } from 'vitest'
-import type { LocalCluster } from '../../../dist/client/cluster/cluster.js'
+import type { LocalCluster } from '../../../dist/owner/cluster/cluster.js'
 import { openCluster, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 
 type Node = ReturnType<LocalCluster['status']>['nodes'][number]

@@ -2,7 +2,7 @@
 // without a data directory.
 
 import { expect, test } from 'vitest'
-import type { LocalCluster } from '../../../dist/client/cluster/cluster.js'
+import type { LocalCluster } from '../../../dist/owner/cluster/cluster.js'
 import { statesSeen, until } from '../../runtime/threads/cluster-helpers.js'
 
 export const count = 500

@@ -3,7 +3,7 @@
 // or `terminate()`.
 
 import { describe, expect, test } from 'vitest'
-import type { LocalCluster } from '../../../dist/client/cluster/cluster.js'
+import type { LocalCluster } from '../../../dist/owner/cluster/cluster.js'
 import { openCluster, statesSeen, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 
 function hints(cluster: LocalCluster): number {

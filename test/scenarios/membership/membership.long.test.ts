@@ -4,9 +4,9 @@
 
 import { existsSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
-import type { LocalCluster } from '../../../dist/client/cluster/cluster.js'
 import { singleAddress } from '../../../dist/core/protocol/address.js'
 import { RingspunError } from '../../../dist/index.js'
+import type { LocalCluster } from '../../../dist/owner/cluster/cluster.js'
 import { openCluster, stallUntil, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 
 const workers = 16

@@ -3,8 +3,8 @@
 // only two seconds.
 
 import { expect, test } from 'vitest'
-import type { LocalCluster } from '../../../dist/client/cluster/cluster.js'
 import { type Bucket, RingspunError } from '../../../dist/index.js'
+import type { LocalCluster } from '../../../dist/owner/cluster/cluster.js'
 import { openCluster, temporary, until } from '../../runtime/threads/cluster-helpers.js'
 
 const keys = Array.from({ length: 300 }, (_, index) => `k${index}`)

@@ -12,5 +12,5 @@ const killAfter = (count) => (original) => {
 export const plants = () => ({
   // The first two frames describe the backup and its bucket.
   'storage/atomic-file.js': { writeAll: killAfter(3) },
-  'client/operator/restore.js': { 'Restore.add': killAfter(1) },
+  'owner/operator/restore.js': { 'Restore.add': killAfter(1) },
 })

@@ -13,7 +13,7 @@ import type {
   Cluster,
   ClusterOptions,
 } from '../../../client/api/api.js'
-import type { LocalFaults } from '../../../client/operator/faults.js'
+import type { LocalFaults } from '../../../owner/operator/faults.js'
 import type { Receiver } from '../../../redis-client/pipe.js'
 import { now, threadClock } from '../../../runtime/threads/clock.js'
 import { type Action, checkEvents } from '../events.js'

@@ -1,7 +1,7 @@
 // Section 6.3: how many versions the reads of shopping carts find. A user writes sequentially and sees one
 // version. Robots write to a cart concurrently and leave several, whereas node failures rarely do.
 
-import type { LocalCluster } from '../../../client/cluster/cluster.js'
+import type { LocalCluster } from '../../../owner/cluster/cluster.js'
 import { runLoad } from '../../load/load.js'
 import type { Versions } from '../../load/measured.js'
 import type { LoadReport } from '../../load/report.js'

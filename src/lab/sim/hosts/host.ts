@@ -8,7 +8,6 @@ import type { Millis } from '../../../base/units.js'
 import type { BucketProperties } from '../../../client/api/api.js'
 import { timeoutMsDefault } from '../../../client/arguments/option-checks.js'
 import type { ClusterCore, CoreParts } from '../../../client/cluster/core.js'
-import { ClusterCopies, type HostCluster } from '../../../client/home/local-copies.js'
 import { failureOf } from '../../../client/requests/failure.js'
 import type { ResponseReader, SuccessResponse } from '../../../client/requests/requests.js'
 import { ClientEvents } from '../../../client/watch/client-events.js'
@@ -18,6 +17,7 @@ import type { GatewayMessage } from '../../../core/protocol/envelope.js'
 import { transitMsOf } from '../../../core/protocol/reap.js'
 import { packAndHash } from '../../../core/ring/ring.js'
 import type { Timestamp } from '../../../core/versions/object.js'
+import { ClusterCopies, type HostCluster } from '../../../owner/home/local-copies.js'
 import type { Home, HomedKey, HomeNews, WriteSubscription } from '../../../replication/home.js'
 import { hostText, parseHostText } from '../../../replication/record.js'
 import { Replicator, type ReplicatorStatus } from '../../../replication/replicator.js'
@@ -227,7 +227,7 @@ function whileAlive(incarnation: SimIncarnation, home: Home): Home {
   }
 }
 
-// Presents a simulated host's cluster through the interface that client/home/local-copies.ts expects. That
+// Presents a simulated host's cluster through the interface that owner/home/local-copies.ts expects. That
 // code therefore runs here unchanged, with the same requests, events and scans as in production.
 
 /** Requests are reported as late for this long, once every `lateEveryMs`. */

@@ -1,5 +1,5 @@
 // Runs the product's catalog, quorum transitions and bucket copy against a simulated world. Its counterpart
-// on real threads is client/cluster/cluster.ts.
+// on real threads is owner/cluster/cluster.ts.
 //
 // Invariant: only the stores, the bucket properties and the record of the transitions survive a crash.
 
@@ -9,12 +9,12 @@ import { checkClusterOptions } from '../../../client/arguments/options.js'
 import { Buckets } from '../../../client/catalog/buckets.js'
 import { copyBucket } from '../../../client/catalog/copy-bucket.js'
 import type { Given } from '../../../client/catalog/given-properties.js'
-import { QuorumChanges } from '../../../client/catalog/quorum-changes.js'
-import type { QuorumRecord } from '../../../client/catalog/quorums-file.js'
 import type { ClusterCore } from '../../../client/cluster/core.js'
 import type { Timing } from '../../../client/watch/event-clock.js'
 import type { GatewayMessage } from '../../../core/protocol/envelope.js'
 import { hashOf, remainingNodeCount } from '../../../core/ring/ring.js'
+import { QuorumChanges } from '../../../owner/catalog/quorum-changes.js'
+import type { QuorumRecord } from '../../../owner/catalog/quorums-file.js'
 import type { DiskSteps } from '../../../storage/disk-steps.js'
 import type { WaitingTimeline } from '../hosts/waiting-timeline.js'
 import type { SimNode } from '../node.js'

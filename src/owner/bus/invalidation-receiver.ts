@@ -1,0 +1,107 @@
+// Applies the invalidations of other hosts to this host's caches. It runs in the owning thread, whenever the
+// replicator merges a segment of an invalidation log (invalidation-log.ts).
+//
+// Invariant: a segment is stored only after it has been applied. The host's copy of the segment therefore
+// records what has been applied, and the home delivers the rest again after a crash.
+
+import { RingspunError } from '../../base/errors.js'
+import type { Millis } from '../../base/units.js'
+import { addedSince, type Invalidation, parseSegment } from '../../client/bus/invalidation-log.js'
+import type { CacheCluster } from '../../client/cache/cache.js'
+import type { CacheContext } from '../../client/cache/context.js'
+import { missingEntry } from '../../client/cache/entry.js'
+import { openInternally } from '../../client/cache/open-cache.js'
+import { invalidationsBucket } from '../../client/catalog/internal-buckets.js'
+import type { StoredObject } from '../../core/versions/object.js'
+import { timestampMillis } from '../../core/versions/timestamp.js'
+import type { HomedKey } from '../../replication/home.js'
+import { slotsFromLog } from '../../runtime/shared/invalidations.js'
+import { cacheWall, wall } from '../../runtime/threads/clock.js'
+import { KeyedMutex } from '../../transactions/keyed-mutex.js'
+import { ClusterCopies } from '../home/local-copies.js'
+
+const prefix = `${invalidationsBucket}\0`
+/** A new host does not replay the segments that were written more than this long before its start. */
+const replayMsMax: Millis = 60_000
+
+export class InvalidatingCopies extends ClusterCopies {
+  private readonly caches = new Map<string, CacheContext<unknown>>()
+  private readonly mutex = new KeyedMutex()
+  private readonly replayFrom = wall() - replayMsMax
+
+  constructor(
+    private readonly owner: CacheCluster,
+    ...parts: ConstructorParameters<typeof ClusterCopies>
+  ) {
+    super(...parts)
+  }
+
+  override merge(key: HomedKey, object: StoredObject): Promise<StoredObject> {
+    if (!key.startsWith(prefix)) return super.merge(key, object)
+    const name = key.slice(prefix.length, key.indexOf('/'))
+    // Concurrent merges of one segment would repeat invalidations, and remove values that were loaded since.
+    return this.exclusively(key, async () => {
+      const added = this.unapplied(await this.read(key), object)
+      // A cache applies one segment at a time, so that a backlog cannot crowd out the application's requests.
+      if (added?.length !== 0) await this.exclusively(name, () => this.invalidate(name, added))
+      return super.merge(key, object)
+    })
+  }
+
+  private async exclusively<R>(name: string, work: () => Promise<R>): Promise<R> {
+    const { ready, leave } = this.mutex.join([name])
+    await ready
+    return work().finally(leave)
+  }
+
+  /** Returns undefined if the whole cache must be invalidated instead, which is always safe. */
+  private unapplied(held: StoredObject | undefined, incoming: StoredObject): Invalidation[] | undefined {
+    const [known, next] = [held?.siblings[0], incoming.siblings[0]]
+    if (next === undefined || (known === undefined && timestampMillis(next.stamp) < this.replayFrom))
+      return undefined
+    const segment = parseSegment(next.value)
+    return segment && addedSince(known && parseSegment(known.value), segment)
+  }
+
+  private async invalidate(name: string, added: readonly Invalidation[] | undefined): Promise<void> {
+    // A cache that no thread has opened yet may have entries on disk, or from the previous holder process.
+    const cache = this.caches.get(name) ?? this.evenIfClosing(() => openInternally(this.owner, name).context)
+    this.caches.set(name, cache)
+    if (cache.settings.home === 'none') return
+    const numbers = cache.numbers()
+    await numbers?.restored
+    // Persisting a slot before its stored numbers are restored would lose them.
+    if (numbers?.isRestored === false)
+      throw new RingspunError('closed', `the cache ${name} will be invalidated after the next open`)
+    const slots = new Set<number>()
+    const keys = new Set<string>()
+    for (const each of added ?? [['gone', ...cache.scopeSlots] as const]) {
+      if (typeof each === 'string') keys.add(each)
+      else {
+        const [how, ...logged] = each
+        const raised = slotsFromLog(logged)
+        cache.tables.invalidations.raise(raised, how, cacheWall())
+        for (const slot of raised) slots.add(slot)
+      }
+    }
+    await Promise.all([numbers?.keep([...slots]), ...Array.from(keys, (key) => this.remove(cache, key))])
+  }
+
+  /** This host has usually not cached the key, which shared memory shows without a request. */
+  private async remove(
+    { tables, entries, keys, settings }: CacheContext<unknown>,
+    text: string,
+  ): Promise<void> {
+    const { key, leaseKey } = keys.identify(Buffer.from(text, 'latin1'))
+    await tables.leases.forbidStoring(leaseKey)
+    // On disk, the entry may be missing only because of a removal that a crash would undo.
+    if (settings.keep === 'restart' || this.evenIfClosing(() => entries.find(key)) !== missingEntry)
+      await entries.remove(key)
+    await entries.removeOutcome(text)
+  }
+
+  /** A closing cluster refuses new calls, but the replicator runs until it has uploaded its backlog. */
+  private evenIfClosing<R>(step: () => R): R {
+    return this.owner.core.current.requests.continueCall(step)
+  }
+}

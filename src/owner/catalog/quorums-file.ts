@@ -1,0 +1,65 @@
+// Stores the transitions of quorum-changes.ts. They have their own file, which earlier releases neither read
+// nor rewrite, so a transition survives a rollback. Its name does not end in .json, because the end of a
+// transition must not make a file watcher restart the application.
+
+import { limits } from '../../base/limits.js'
+import { lastOptionsOf } from '../../client/cluster/last-options.js'
+import type { ReadQuorum } from '../../core/quorum/transition.js'
+import { otherBuckets } from '../../runtime/shared/quorum-table.js'
+import type { DataDirectory } from '../../storage/data-directory.js'
+import type { DiskSteps } from '../../storage/disk-steps.js'
+
+const file = 'quorums.state'
+
+export interface QuorumRecord {
+  /** The cluster defaults with which the buckets may last have been written. */
+  readonly defaults: readonly ReadQuorum[]
+  /** The reads that find every write of each bucket that is in a transition. */
+  readonly joint: readonly (readonly [bucket: string, quorum: ReadQuorum])[]
+  /**
+   * The buckets that have had more replicas or have left the disk, of which nodes may still hold surplus
+   * copies.
+   */
+  readonly lowered: readonly string[]
+}
+
+export interface QuorumStore {
+  load(): QuorumRecord
+  save(record: QuorumRecord): DiskSteps
+}
+
+/** `ringCopies` is the default n according to the stored ring. */
+export function quorumsFile(directory: DataDirectory, ringCopies: number | undefined): QuorumStore {
+  return {
+    load() {
+      const stored = readRecord(directory)
+      const { defaults = [], joint = [], lowered = [] } = stored ?? {}
+      // The file exists only after a change, and an earlier release may have used other defaults since.
+      const { n, r } = lastOptionsOf(directory.path, stored ? undefined : ringCopies).application
+      return {
+        joint,
+        lowered,
+        defaults: n === undefined ? defaults : [...defaults, { n, r: r ?? Math.min(2, n) }],
+      }
+    },
+    save: (record) => directory.steps.writeJson(file, record),
+  }
+}
+
+function readRecord(directory: DataDirectory): QuorumRecord | undefined {
+  try {
+    const stored = directory.readJson(file) as QuorumRecord | undefined
+    if (stored === undefined || isRecord(stored)) return stored
+  } catch {
+    // The file is corrupt, so any bucket may be in any transition.
+  }
+  const n = limits.replicasMax
+  return { defaults: [], joint: [[otherBuckets, { n, r: n }]], lowered: [] }
+}
+
+function isRecord(record: QuorumRecord): boolean {
+  if (![record?.defaults, record?.joint, record?.lowered].every(Array.isArray)) return false
+  const isCount = (value: number) => Number.isInteger(value) && value >= 1 && value <= limits.replicasMax
+  const quorums = [...record.defaults, ...record.joint.map((entry) => entry?.[1])]
+  return quorums.every((each) => isCount(each?.n) && isCount(each.r) && each.r <= each.n)
+}
