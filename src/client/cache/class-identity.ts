@@ -45,18 +45,21 @@ function randomText(): string {
 function definitionOf(prototype: object): unknown {
   const sources = Reflect.ownKeys(prototype).map((key) => [String(key), sourceOf(prototype, key)])
   const owner: object = Object(Object.getOwnPropertyDescriptor(prototype, 'constructor')?.value)
-  const updated = new Set(sources.join().match(updatedField))
+  const counted = new Set(sources.join().match(countedField))
+  const name: unknown = Object.getOwnPropertyDescriptor(owner, 'name')?.value
   const statics = Reflect.ownKeys(owner).map((key) => {
     const { value } = descriptorOf(owner, key)
-    const isConstant = Object(value) !== value && !updated.has(String(key))
+    // `this.x` does not qualify, because it may be a field of the instances.
+    const isCounter = typeof name === 'string' && counted.has(`${name}.${String(key)}`)
+    const isConstant = Object(value) !== value && !isCounter
     return [String(key), typeof value, isConstant ? String(value) : '']
   })
   return [sources, statics]
 }
 
-/** Matches a field that is counted: `x` in `A.x++`, `++A.x`, `A.x += 1` or `A.x = (A.x + 1) % n`. */
-const updatedField =
-  /(?<=\.)([\w$]+)(?=\s*(\+\+|--|[+-]=|=[\s(]*[\w$]+\.\1\s*[+-]))|(?<=(\+\+|--)[\w$]+\.)[\w$]+/g
+/** Matches `A.x` in `A.x++`, `++A.x`, `A.x += 1` or `A.x = (A.x + 1) % n`. */
+const countedField =
+  /(?<![\w$.])([\w$]+\.[\w$]+)(?=\s*(\+\+|--|[+-]=|=[\s(]*\1\s*[+-]))|(?<=\+\+|--)[\w$]+\.[\w$]+/g
 
 /** Returns the source code of a method or an accessor, or undefined if the property holds data. */
 export function sourceOf(prototype: object, key: string | symbol): string | undefined {
