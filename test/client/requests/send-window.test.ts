@@ -114,11 +114,24 @@ test('pauses of the sending thread do not lower the limit', () => {
   expect(window.limit.requests).toBeGreaterThan(2 * windowInitial)
 })
 
-test('long pauses do lower the limit if requests have little time', () => {
+test('a burst gets through although the thread is then blocked for a second at a time', () => {
   const { state, window, calls, answer } = start()
-  calls(20_000)
+  const requests = calls(4_000)
   answer((_, at) => at === 0)
   for (let round = 0; round < 3; round++) {
+    state.now += 1_000
+    window.tick()
+    answer()
+  }
+  expect(requests.every(isSent)).toBe(true)
+})
+
+test('pauses during a flood do lower the limit', () => {
+  const { state, window, calls, answer } = start()
+  calls(1_000)
+  answer((_, at) => at === 0)
+  for (let round = 0; round < 3; round++) {
+    calls(1_000)
     state.now += 800
     window.tick()
     answer()

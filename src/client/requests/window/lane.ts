@@ -65,7 +65,7 @@ export class Lane<R extends WindowedRequest> {
   /** The shortest latency, which is what a request takes without queueing. */
   baseMs: Millis = Number.POSITIVE_INFINITY
   private latencyMs: Millis = 0
-  /** When the current round trip began, and how long the last one took. */
+  /** When the current round trip began, and how long the last one took while this thread was not blocked. */
   private roundAt: Millis = 0
   private roundMs: Millis = 0
   /** The shorter of the last two round trips. A single pause lengthens only one of them. */
@@ -79,13 +79,14 @@ export class Lane<R extends WindowedRequest> {
     return this.waiting.size === 0 && this.sent.size === 0
   }
 
-  noteResponse(latencyMs: Millis, at: Millis): void {
+  noteResponse(latencyMs: Millis, blockedMs: Millis, at: Millis): void {
     this.progressAt = at
     this.baseMs = Math.min(this.baseMs, latencyMs)
     this.latencyMs += (latencyMs - this.latencyMs) * smoothing
     if (at - latencyMs < this.roundAt) return
-    this.steadyMs = Math.min(this.roundMs, latencyMs)
-    this.roundMs = latencyMs
+    const roundMs = Math.max(0, latencyMs - blockedMs)
+    this.steadyMs = Math.min(this.roundMs, roundMs)
+    this.roundMs = roundMs
     this.roundAt = at
   }
 

@@ -141,7 +141,7 @@ export class SendWindow<R extends WindowedRequest> {
   answered({ state, lane, since, request }: Place<R>): void {
     if (state !== 'sent') return
     const at = this.ports.now()
-    lane.noteResponse(at - since, at)
+    lane.noteResponse(at - since, this.limit.blockedMs(at), at)
     this.setStalled(lane, false)
     this.answeredUpTo = Math.max(this.answeredUpTo, since)
     const leftMs = request.envelope.deadline - since

@@ -19,8 +19,10 @@ const queueMs: Millis = 200
 const growthMs: Millis = 1_000
 /** How often a request with two round trips waits for this thread's event loop. */
 const pausesPerRequest = 4
-/** Pauses excuse at most this share of a request's time, because a thread's requests also make it pause. */
+/** During a flood, pauses excuse only this share of a request's time, because the flood causes them. */
 const pausesShareMax = 1 / 16
+/** Between two long pauses, a thread gets only one round trip, so each response adds this much. */
+const growthAfterPause = 4
 /** The limit starts over after this long with few requests, because the next burst may be slower. */
 const quietMs: Millis = 1_000
 
@@ -36,8 +38,12 @@ export class WindowLimit {
   private tickedAt: Millis = 0
   /** How late the last tick came, because this thread was busy with something else. */
   private pauseMs: Millis = 0
+  /** The numbers of new requests since the last tick, and in the interval before it. */
+  private arrivals = 0
+  private earlierArrivals = 0
 
   noteRequest(inFlight: number, at: Millis): void {
+    this.arrivals++
     if (inFlight >= windowMin) this.busyAt = at
     else if (at > this.busyAt + quietMs) {
       this.requests = windowInitial
@@ -49,6 +55,14 @@ export class WindowLimit {
   tick(at: Millis): void {
     this.pauseMs = this.lateness(at)
     this.tickedAt = at
+    this.earlierArrivals = this.arrivals
+    this.arrivals = 0
+  }
+
+  /** The time for which a request has waited because the application was busy, but not with new requests. */
+  blockedMs(at: Millis): Millis {
+    if (this.arrivals + this.earlierArrivals >= windowMin) return 0
+    return pausesPerRequest * Math.max(this.pauseMs, this.lateness(at))
   }
 
   private lateness(at: Millis): Millis {
@@ -64,13 +78,18 @@ export class WindowLimit {
   ): void {
     if (inFlight >= windowMin) this.busyAt = at
     const pauseMs = Math.max(this.pauseMs, this.lateness(at))
-    const pausesMs = Math.min(pausesPerRequest * pauseMs, leftMs * pausesShareMax)
+    const blockedMs = this.blockedMs(at)
+    const pausesMs = Math.max(blockedMs, Math.min(pausesPerRequest * pauseMs, leftMs * pausesShareMax))
     const excessMs = latencyMs - queueMs - 2 * lane.baseMs - pausesMs
     if (excessMs > 0) {
       // So few requests form no long queue, so the nodes have become slower.
       if (inFlight <= windowMin && this.requests === windowMin) lane.baseMs += excessMs / 2
       else if (inFlight >= windowMin) this.requests = Math.max(windowMin, this.requests - 0.5)
-    } else if (2 * inFlight >= this.requests && latencyMs < Math.max(growthMs, leftMs / 3))
-      this.requests = Math.min(windowMax, this.requests + 1)
+    } else if (blockedMs > pausesPerRequest * queueMs) this.grow(growthAfterPause)
+    else if (2 * inFlight >= this.requests && latencyMs < Math.max(growthMs, leftMs / 3)) this.grow(1)
+  }
+
+  private grow(requests: number): void {
+    this.requests = Math.min(windowMax, this.requests + requests)
   }
 }
