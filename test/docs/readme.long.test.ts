@@ -25,7 +25,16 @@ describe('the programs in the manual', () => {
     dir = mkdtempSync(join(tmpdir(), 'ringspun-readme-'))
     mkdirSync(join(dir, 'node_modules'))
     symlinkSync(root, join(dir, 'node_modules', 'ringspun'), 'junction')
-    for (const name of ['bentocache', 'bullmq', 'express-session', 'keyv', 'lmdb', 'undici', 'unstorage'])
+    for (const name of [
+      'bentocache',
+      'better-auth',
+      'bullmq',
+      'express-session',
+      'keyv',
+      'lmdb',
+      'undici',
+      'unstorage',
+    ])
       symlinkSync(join(root, 'node_modules', name), join(dir, 'node_modules', name), 'junction')
   })
 
@@ -40,6 +49,7 @@ describe('the programs in the manual', () => {
     expect(programs.map(({ name }) => name)).toEqual([
       'README.md 1',
       'README.md 2',
+      'README.md 3',
       'docs/guides/adapters.md 1',
       'docs/guides/adapters.md 2',
       'docs/guides/adapters.md 3',
@@ -61,6 +71,7 @@ describe('the programs in the manual', () => {
       'docs/guides/load.md 1',
       'docs/guides/locks.md 1',
       'docs/guides/migrating.md 1',
+      'docs/guides/migrating.md 2',
       'docs/guides/ranges.md 1',
       'docs/guides/ranges.md 2',
       'docs/guides/testing.md 1',
