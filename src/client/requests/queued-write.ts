@@ -14,6 +14,7 @@ import { timeoutOf } from '../arguments/option-checks.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { keyFailure, rejectedWithStack } from './failure.js'
 import { graceMs } from './open-requests.js'
+import { isShed, withoutStack } from './refusals.js'
 import type { Requests, WriteReader } from './requests.js'
 import { KeyQueue, type Waiter } from './write-queue.js'
 
@@ -141,7 +142,9 @@ export abstract class QueuedWrite<R> implements Waiter {
   failLike(error: unknown): void {
     if (!(error instanceof RingspunError)) return this.reject(error)
     const { code, message, details, cause } = error
-    if (this.end()) this.settle(rejectedWithStack(() => new RingspunError(code, message, details, cause)))
+    const copy = () => new RingspunError(code, message, details, cause)
+    if (isShed(error)) this.reject(withoutStack(copy))
+    else if (this.end()) this.settle(rejectedWithStack(copy))
   }
 
   /** Returns whether the call is still wanted. It fails the call if its timer is overdue. */

@@ -32,7 +32,7 @@ export function isShed(error: unknown): boolean {
 }
 
 /** Capturing a stack trace takes longer than a put. `Reflect.set` tolerates a frozen `Error`. */
-function withoutStack(create: () => RingspunError): RingspunError {
+export function withoutStack(create: () => RingspunError): RingspunError {
   const { stackTraceLimit } = Error
   Reflect.set(Error, 'stackTraceLimit', 0)
   try {
