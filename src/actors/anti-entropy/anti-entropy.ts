@@ -33,8 +33,8 @@ const leftoversEveryMs: Millis = 60_000
 /** The longest pause while replicas match: about 3 minutes per round of 256 partitions on 3 nodes (n = 3). */
 const equalPauseMsMax: Millis = 1_000
 /**
- * The pause of a cluster without requests, for each node in the ring. With 256 partitions and n = 3, a round thus takes
- * 17 minutes on any number of nodes.
+ * The pause of a cluster without requests, for each node in the ring. With 256 partitions and n = 3, a round
+ * thus takes 17 minutes on any number of nodes.
  */
 const idlePausePerNodeMs: Millis = 2_000
 /** A busy machine causes many stalls of up to this length, in which writes wait in the node's mailboxes. */

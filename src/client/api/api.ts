@@ -321,8 +321,9 @@ export interface ClusterOptions extends Partial<Omit<BucketProperties, 'exact' |
   readonly nodes?: number
   /**
    * The number of worker threads on which the nodes run, from 0 to 64. With 0, they run in the thread that
-   * opens the cluster, or in the main thread of the holder. Fewer threads start faster and need less memory,
-   * but the nodes of one thread share a core, and hang or crash together. A directory opens with any value.
+   * opens the cluster, or in the main thread of the holder. Fewer threads start faster and need less memory.
+   * On two cores, a write also takes about a third less CPU time with 1 than with 3. However, the nodes of
+   * one thread share a core, and hang or crash together. A directory opens with any value.
    * @defaultValue one per node
    */
   readonly threads?: number

@@ -1,5 +1,5 @@
-// Light traffic leaves the cluster idle, which saves its heartbeats. These tests check that, and the opposite:
-// whatever needs heartbeats ends the idle state.
+// Light traffic leaves the cluster idle, which saves its heartbeats. These tests check that, and the
+// opposite: whatever needs heartbeats ends the idle state.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
