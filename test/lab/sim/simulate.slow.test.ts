@@ -43,7 +43,12 @@ describe('an application in the simulated world', () => {
   })
 
   it('is shown the items that a careless merge function loses', () => {
-    const { failures } = simulate({ seeds: runs(10), application: careless, bucket: { r: 2, w: 2, dw: 1 } })
+    // Not every seed has concurrent changes to one cart.
+    const { failures } = simulate({
+      seeds: Math.max(3, runs(10)),
+      application: careless,
+      bucket: { r: 2, w: 2, dw: 1 },
+    })
     const checks = failures.flatMap(({ violations }) => violations.map(({ check }) => check))
     expect(checks).toContain('the application says so')
     // The cluster kept its promises: the merge function lost the item.

@@ -50,6 +50,8 @@ describe.each(['in its row', 'in the log alone'])(
 
     it('is deleted from the stores, and its replacement survives the death of a thread', () => {
       const world = begun(8)
+      // The log of the deletions is removed by the next flush, which needs an object to write.
+      mustPut(world, 'other', 'durable', durable)
       untilFlushed(world)
       expectOnNoDisk(world, 'replaced')
       for (const node of world.nodes.keys()) {
