@@ -17,7 +17,7 @@ import type { Ring } from '../../core/ring/ring.js'
 import { endOf } from '../../core/versions/lifetime.js'
 import type { Timestamp } from '../../core/versions/object.js'
 import { NodeDispatcher } from '../../runtime/node-dispatcher.js'
-import type { IncarnationInfo, NodePorts, NodeStorage, Posted } from '../../runtime/ports.js'
+import type { CacheDiskPorts, IncarnationInfo, NodePorts, NodeStorage, Posted } from '../../runtime/ports.js'
 import type { RowCopy } from '../../runtime/repair/copy-rows.js'
 import type { RepairLedger } from '../../runtime/repair/ledger.js'
 import { adoptMemory, type Recovered, recover } from '../../runtime/restart/recover.js'
@@ -104,6 +104,7 @@ export interface SimNodeWorld {
   readonly isIdle: () => boolean
   readonly logShifts: NodePorts['logShifts']
   readonly lateness?: NodePorts['lateness']
+  readonly cacheDisk?: ((node: NodeId) => CacheDiskPorts) | undefined
   readonly reapAfterMs: Millis
   readonly rarely: ((branch: RareBranch) => boolean) | undefined
   now(): Millis
@@ -295,6 +296,7 @@ export class SimNode {
       reapAfterMs: world.reapAfterMs,
       ...(world.rarely && { rarely: world.rarely }),
       ...(world.lateness && { lateness: world.lateness }),
+      ...(world.cacheDisk && { cacheDisk: world.cacheDisk(this.node) }),
       incarnationInfo: begun,
       storage: {
         memory,

@@ -4,6 +4,7 @@ import type { RareBranch } from '../../actors/actor.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import type { RingHash } from '../../core/ring/ring.js'
 import type { Lateness } from '../../runtime/background/admission.js'
+import type { CacheDiskPorts } from '../../runtime/ports.js'
 import type { Store } from '../../storage/store.js'
 import type { Interruption } from './deciders.js'
 import type { NetworkOptions } from './network.js'
@@ -24,6 +25,8 @@ export interface WorldOptions {
   readonly isIdle?: () => boolean
   /** Tells admission control whether requests are late. By default, background work has no limit. */
   readonly lateness?: Lateness | undefined
+  /** Returns the disk limits of kept caches for a node's new incarnation. By default, there are none. */
+  readonly cacheDisk?: ((node: NodeId) => CacheDiskPorts) | undefined
   /** The minimum time for which dead objects are kept. By default, they are kept forever. */
   readonly reapAfterMs?: Millis
   /** The interval at which a node gossips. By default, it never does. */

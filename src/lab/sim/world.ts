@@ -62,6 +62,7 @@ export class World implements SimNodeWorld {
   readonly antiEntropyEveryMs: Millis
   readonly isIdle: () => boolean
   readonly lateness: WorldOptions['lateness']
+  readonly cacheDisk: WorldOptions['cacheDisk']
   readonly reapAfterMs: Millis
   readonly gossipEveryMs: Millis
   readonly transcript: Transcript
@@ -118,6 +119,7 @@ export class World implements SimNodeWorld {
     this.antiEntropyEveryMs = options.antiEntropyEveryMs ?? 0
     this.isIdle = options.isIdle ?? (() => false)
     this.lateness = options.lateness
+    this.cacheDisk = options.cacheDisk
     this.reapAfterMs = options.reapAfterMs ?? 0
     this.gossipEveryMs = options.gossipEveryMs ?? 0
     this.rarely = options.rarely
