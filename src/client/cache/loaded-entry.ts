@@ -6,7 +6,7 @@ import { pace } from '../requests/pace.js'
 import { type EncodedValue, encodeTransient } from '../values/codec.js'
 import type { CacheGetOptions, KeepOptions } from './api.js'
 import { CacheEntry, headBytes, kinds, zeroTimes } from './entry.js'
-import { internalTagsOf } from './internal-tags.js'
+import { internalTagsOf, isTokenLoad, tokenOf } from './internal-tags.js'
 import { tagNames } from './key-space.js'
 import { loaderEmpty, withCacheKey, withCacheRemedy } from './loader-error.js'
 import { checkTags } from './options.js'
@@ -50,12 +50,13 @@ export function successOf<T>(
   tags.push(...internalTagsOf(options))
   const named = context.slotsOf(tags)
   const unnamed = inheritedSlots.filter((slot) => !named.includes(slot))
-  const slots = [...named, ...unnamed]
+  const token = tokenOf(options)
+  const slots = token === undefined ? [...named, ...unnamed] : [...token.slots, ...named, ...unnamed]
   const head = {
     kind: kinds.value,
     createdAt: cacheWall(),
     loadMs: loaded.ms,
-    ttl: withJitter(ttl, settings.jitter),
+    ttl: isTokenLoad(options) ? ttl : withJitter(ttl, settings.jitter),
     stale,
     grace,
     number: startNumber,
@@ -66,10 +67,16 @@ export function successOf<T>(
   if (encoded === undefined) return { type: 'value', value, entry }
   pace.charge(entry.end)
   // A tier needs the names of all tags, and inherited tags are known only by their slots.
-  if (context.ownTier() === undefined || loaded.isFromTier || unnamed.length > 0)
+  if (
+    context.ownTier() === undefined ||
+    loaded.isFromTier ||
+    unnamed.length > 0 ||
+    token?.mayWriteTier === false
+  )
     return { type: 'entry', entry }
   const stable = loaded.snapshot === undefined ? value : (entry.value as T)
-  return { type: 'entry', entry, forTier: tierWrite(stable, head, [...tags, ...prefixes], true) }
+  const shared = token === undefined ? stable : (token.wrap(stable) as T)
+  return { type: 'entry', entry, forTier: tierWrite(shared, head, [...tags, ...prefixes], true) }
 }
 
 /** Returns undefined if the value is to be returned uncached. The bytes must be copied at once. */

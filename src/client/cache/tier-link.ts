@@ -50,7 +50,7 @@ export function keptFrom(known: TierEntry<unknown> | undefined, newerThan: Milli
   return { ttl: known.expiresAt === undefined ? undefined : ttl, tags }
 }
 
-interface FoundEntry<T> extends TierEntry<T> {
+export interface FoundEntry<T> extends TierEntry<T> {
   readonly hasPlainTag: boolean
 }
 
@@ -161,7 +161,8 @@ export class TierLink<T> {
     if (this.reads.get(key)?.lease === lease) this.reads.delete(key)
   }
 
-  private async find(key: string, signal: AbortSignal): Promise<FoundEntry<T> | undefined> {
+  /** Reads a key without joining another read. A failure is reported, and counts as a miss. */
+  async find(key: string, signal: AbortSignal): Promise<FoundEntry<T> | undefined> {
     try {
       const known = this.behind.get(key) ?? (await this.tier.get(key, signal))
       if (known === undefined || known === null || known.value === undefined) return undefined

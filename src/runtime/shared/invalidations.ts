@@ -73,6 +73,11 @@ export function namespaceSlot(name: string): number {
   return commonSlots + (hashKey(seed, name) % namespaceSlots)
 }
 
+/** Returns a slot beyond the table, in which an entry stores 28 bits of its own. It is never invalidated. */
+export function markerSlot(bits: number): number {
+  return (1 << 28) | bits
+}
+
 /** Returns the slot that earlier releases use instead of this one. It differs only for a namespace. */
 export function legacySlot(slot: number): number {
   return slot < commonSlots ? slot : (slot - commonSlots) % wholeSlots
@@ -209,7 +214,7 @@ export class Invalidations {
 
   /** True if a cache entry with this slot and number was invalidated. An aligned double is never torn. */
   isVoid(slot: number, number: number): boolean {
-    return (this.doubles[changedAt + slot] as number) > number
+    return slot < slotsAll && (this.doubles[changedAt + slot] as number) > number
   }
 
   /** For an invalidated cache entry, returns true if it is gone and false if it is only stale. */
