@@ -141,6 +141,8 @@ function makeHost(thread, serving, post, outside) {
     news: () => {},
     keepers: serving,
     logShifts: { shiftOrigin: Number.POSITIVE_INFINITY, isRecovering: () => false },
+    latestStamp: () => 0,
+    publishStamp: () => {},
     generations: new Generations(createGenerations()),
     peers: () => [],
     serving: isNode ? new ServingEntries(serving, thread, 1) : undefined,

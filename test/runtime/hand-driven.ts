@@ -194,6 +194,8 @@ export function handDriven(
     homes: { keeps: () => false },
     keepers: { hasHintsBeside: () => false },
     logShifts: { shiftOrigin: Number.POSITIVE_INFINITY, isRecovering: () => false },
+    latestStamp: () => 0,
+    publishStamp: () => {},
     serving: new ServingEntries(new ServingTable(createServingTable(16), 16), 1, 1),
     viewReceived: () => {},
     deciders: new DeciderTable(createDeciderTable(16)),

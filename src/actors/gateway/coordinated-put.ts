@@ -124,12 +124,14 @@ function tryNext(state: GatewayState, put: CoordinatedPut, turn: GatewayTurn): v
 }
 
 /**
- * Returns a timestamp that orders this gateway's last-write-wins puts, even within one millisecond or when
- * the clock moves backwards.
+ * Returns a timestamp above that of every write that any gateway has acknowledged, even within the same
+ * millisecond or before the clock moved backwards. Neither a coordinator that has missed such a write nor a
+ * late attempt (vnode/earlier-attempts.ts) could establish that order.
  */
 function nextPutTimestamp(state: GatewayState, { conflicts, context }: Put, turn: GatewayTurn): Timestamp {
   if (conflicts === 'siblings') return 0
-  state.lastStamp = nextWriteTimestamp(undefined, context, state.lastStamp, turn.wall)
+  const floor = Math.max(state.lastStamp, Math.ceil(turn.latestStamp()))
+  state.lastStamp = nextWriteTimestamp(undefined, context, floor, turn.wall)
   return state.lastStamp
 }
 

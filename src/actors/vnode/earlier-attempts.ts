@@ -8,7 +8,6 @@ import { attemptsBefore, coversRetry, isFirstAttempt, isSamePut } from '../../co
 import { latestOf } from '../../core/versions/merge.js'
 import type { Context, Sibling, StoredObject, Timestamp } from '../../core/versions/object.js'
 import { contextOf, liveSiblings } from '../../core/versions/read.js'
-import { timestampMillis } from '../../core/versions/timestamp.js'
 import { join } from '../../core/versions/vector.js'
 import { contextAfter } from '../../core/versions/write.js'
 import type { VnodeTurn } from '../actor.js'
@@ -54,17 +53,13 @@ export function originalTimestamp({ attempt, conflicts }: Put, turn: VnodeTurn):
   return isFirstAttempt(number) && turn.now < aloneUntil ? undefined : stamp
 }
 
-/** Whether the stored value was written by another attempt, or by a concurrent write that wins. */
+/**
+ * Whether the stored value was written by another attempt, or by a concurrent write that wins. Every write
+ * that preceded the put has a lower timestamp than the one from its gateway.
+ */
 function isOvertaken(message: Put, latest: Sibling, turn: VnodeTurn): boolean {
   const stamp = originalTimestamp(message, turn)
-  if (latest.stamp === stamp && isSameValue(message, latest)) return true
-  // A timestamp in the future means that the clock moved backwards, not that the write is later.
-  return stamp !== undefined && latest.stamp > stamp && timestampMillis(latest.stamp) <= turn.wall
-}
-
-function isSameValue({ change, value, expires }: Put, stored: Sibling): boolean {
-  if (change === 'delete' || stored.deleted) return change === 'delete' && stored.deleted
-  return expires === stored.expires && Buffer.compare(value, stored.value) === 0
+  return stamp !== undefined && latest.stamp >= stamp
 }
 
 /**

@@ -2,6 +2,8 @@
 
 import type { GatewayTurn } from '../../actors/actor.js'
 import type { NodeId } from '../../base/units.js'
+import type { Timestamp } from '../../core/versions/object.js'
+import type { NodePorts } from '../../runtime/ports.js'
 import type { StatusTable } from '../../runtime/shared/status-table.js'
 import type { SimNode } from './node.js'
 
@@ -10,6 +12,16 @@ export function logShiftsOf(nodes: ReadonlyMap<NodeId, SimNode>): GatewayTurn['l
   return {
     shiftOrigin: Number.POSITIVE_INFINITY,
     isRecovering: (node) => nodes.get(node)?.dispatcher?.catchingUp === true,
+  }
+}
+
+export function createStampPorts(): Pick<NodePorts, 'latestStamp' | 'publishStamp'> {
+  let latest: Timestamp = 0
+  return {
+    latestStamp: () => latest,
+    publishStamp(stamp) {
+      latest = Math.max(latest, stamp)
+    },
   }
 }
 

@@ -103,6 +103,7 @@ export interface SimNodeWorld {
   readonly antiEntropyEveryMs: Millis
   readonly isIdle: () => boolean
   readonly logShifts: NodePorts['logShifts']
+  readonly stamps: Pick<NodePorts, 'latestStamp' | 'publishStamp'>
   readonly lateness?: NodePorts['lateness']
   readonly cacheDisk?: ((node: NodeId) => CacheDiskPorts) | undefined
   readonly reapAfterMs: Millis
@@ -285,6 +286,7 @@ export class SimNode {
       warms: world.warms,
       keepers: world.serving,
       logShifts: world.logShifts,
+      ...world.stamps,
       deciders: world.decidersOf(this),
       generations: world.generations,
       homes: world.homes,

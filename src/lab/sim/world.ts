@@ -26,7 +26,7 @@ import type { Store } from '../../storage/store.js'
 import { SimClient, simBucket } from './client.js'
 import { SimRepairs } from './damage/repairs.js'
 import { InterruptedDeciders, type Interruption } from './deciders.js'
-import { logShiftsOf, statusTableOf } from './incarnations.js'
+import { createStampPorts, logShiftsOf, statusTableOf } from './incarnations.js'
 import { SimMembership } from './membership.js'
 import { type Delivery, Network, threadNetwork } from './network.js'
 import {
@@ -76,6 +76,7 @@ export class World implements SimNodeWorld {
   /** The table of what clients may read from each node's memory. `shared` is the reader that uses it. */
   readonly serving: ServingTable
   readonly logShifts = logShiftsOf(this.nodes)
+  readonly stamps = createStampPorts()
   shared: SharedReads
   private readonly deciderMemory: SharedArrayBuffer
   readonly deciders: DeciderTable
@@ -202,6 +203,7 @@ export class World implements SimNodeWorld {
       incarnationInfo: clientIncarnation(this.draws, this.processRestarts + 1, this.nodes),
       keepers: this.serving,
       logShifts: this.logShifts,
+      latestStamp: this.stamps.latestStamp,
       deciders: this.decidersOf(undefined),
       primaryCopies: (key, hash, n) => {
         const objects = this.shared.primaryCopies(key, hash, n)

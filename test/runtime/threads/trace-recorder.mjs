@@ -179,6 +179,7 @@ class Trace {
       isIdle: this.drawn('idle', ports.isIdle),
       hasRecentRequests: undefined,
       peers: this.drawn('peers', ports.peers),
+      latestStamp: this.drawn('stamp', ports.latestStamp),
       keepers: { hasHintsBeside: this.drawn('hints', (...args) => ports.keepers.hasHintsBeside(...args)) },
       logShifts: Object.defineProperty({ isRecovering }, 'shiftOrigin', {
         // JSON has no Infinity.

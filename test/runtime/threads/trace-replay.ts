@@ -122,6 +122,7 @@ export class Replay implements SimNodeWorld {
   readonly reapAfterMs: number
   readonly gossipEveryMs: number
   readonly isIdle = () => this.take('idle').value
+  readonly stamps = { latestStamp: () => this.take('stamp').value, publishStamp() {} }
   /** Other gateways write this value too. */
   readonly logShifts = Object.defineProperty(
     { shiftOrigin: 0, isRecovering: () => this.take('recovering').value },
