@@ -277,9 +277,9 @@ class DirectoryWriter {
     yield* this.change({ needs: this.identity.needs.filter((name) => name !== feature) })
   }
 
-  /** Records a new number of nodes. */
-  *setNodes(count: number): DiskSteps {
-    yield* this.change({ nodes: count, nodesAtFirst: this.identity.nodesAtFirst ?? this.identity.nodes })
+  /** Records a new number of nodes. The ring must be on disk. Only a restore passes `nodesAtFirst`. */
+  *setNodes(nodes: number, nodesAtFirst = this.identity.nodesAtFirst ?? this.identity.nodes): DiskSteps {
+    yield* this.change({ nodes, nodesAtFirst })
   }
 
   *writeJson(file: string, value: unknown): DiskSteps {

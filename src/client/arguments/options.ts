@@ -200,7 +200,10 @@ export interface ClusterSettings {
   readonly dir: string | undefined
   /** Undefined if the nodes have stores on disk. */
   readonly diskless: Diskless | undefined
+  /** The number of nodes when the cluster was opened. The ring has the current ones. */
   readonly nodes: number
+  /** The initial number of nodes, if members had joined or left before the cluster was opened. */
+  readonly nodesAtFirst?: number | undefined
   readonly threads: number | undefined
   readonly partitions: number | undefined
   readonly hash: 'halfsip' | 'md5' | undefined

@@ -6,6 +6,7 @@ import { limits } from '../../base/limits.js'
 import type { NodeId } from '../../base/units.js'
 import { type PoolUse, poolUse } from '../../storage/buffer/pools.js'
 import type { BucketProperties } from '../api/api.js'
+import { memoryForLimits } from '../arguments/default-sizes.js'
 import { describe } from '../arguments/keys.js'
 
 /** The fraction of all memory that buckets can reserve. The rest is left for buckets without a budget. */
@@ -16,6 +17,17 @@ export function checkMemory(value: unknown): number {
   if (value === 0 || (Number.isSafeInteger(value) && (value as number) >= min)) return value as number
   const reason = `memory must be at least ${min} bytes across all nodes, or 0 for no separate budget; got ${describe(value)}`
   throw new RingspunError('option-invalid', reason, { option: 'memory', min })
+}
+
+interface ClusterSize {
+  readonly nodes: number
+  readonly nodesAtFirst?: number | undefined
+  readonly memory: number
+}
+
+/** Returns the total for `checkMemories`. An application keeps its budgets when its cluster shrinks. */
+export function totalMemory({ nodes, nodesAtFirst = nodes, memory }: ClusterSize): number {
+  return Math.max(memoryForLimits(nodes, memory), memoryForLimits(nodesAtFirst, memory))
 }
 
 /** Refuses a budget that the nodes have no room for. `total` is the memory of all nodes, in bytes. */

@@ -10,7 +10,6 @@ import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import { DiskQueue, type DiskSteps } from '../../storage/disk-steps.js'
 import type { BucketProperties } from '../api/api.js'
-import { memoryForLimits } from '../arguments/default-sizes.js'
 import { areSameIndexes, type Indexes } from '../arguments/indexes.js'
 import {
   checkBucketName,
@@ -21,7 +20,7 @@ import {
 } from '../arguments/keys.js'
 import { type ClusterSettings, checkQuorum } from '../arguments/options.js'
 import { BucketGenerations, type GenerationPorts } from './bucket-generations.js'
-import { checkMemories, nodeLimits } from './bucket-memory.js'
+import { checkMemories, nodeLimits, totalMemory } from './bucket-memory.js'
 import type { CatalogFiles, CatalogReader, CatalogWrite, Coverage } from './buckets-file.js'
 import {
   checkExact,
@@ -362,9 +361,7 @@ export class Buckets {
     const first = properties.exact === true ? {} : this.firstProperties(name)
     const before = this.given.get(name)
     const wanted = definedOf(properties)
-    const { nodes, memory } = this.settings
-    if (properties.memory)
-      checkMemories(this.effective, name, properties.memory, memoryForLimits(nodes, memory))
+    if (properties.memory) checkMemories(this.effective, name, properties.memory, totalMemory(this.settings))
     const given = withoutNone({ ...(isUnused ? first : (before ?? first)), ...wanted })
     const effective = resolveProperties(this.settings, name, given)
     // An exact bucket stores all its properties, so that its quorums do not change with later defaults.

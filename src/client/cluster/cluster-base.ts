@@ -89,6 +89,12 @@ export abstract class ClusterBase implements AttachedCluster {
     return pace.follow(this.locks.run(name, work, options))
   }
 
+  /** Returns the number of nodes with which the cluster was created, which an application may keep passing. */
+  nodesAtFirst(): number {
+    const { nodes, nodesAtFirst = nodes } = this.catalog.settings
+    return nodesAtFirst
+  }
+
   /** Returns whether a bucket has ever been used, in this process or an earlier one. */
   hasBucket(name: string): boolean {
     return this.catalog.has(name)

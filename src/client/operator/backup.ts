@@ -13,10 +13,11 @@ import { limits } from '../../base/limits.js'
 import type { Key, Partition } from '../../base/units.js'
 import { version } from '../../base/version.js'
 import type { Scan, ScanResponse } from '../../core/protocol/pages.js'
+import { type Ring, remainingNodeCount } from '../../core/ring/ring.js'
 import { encodeObject } from '../../core/versions/object-codec.js'
 import { liveSiblings } from '../../core/versions/read.js'
 import { now, wall } from '../../runtime/threads/clock.js'
-import { Rows } from '../../storage/backup/contents.js'
+import { type BackupHead, Rows } from '../../storage/backup/contents.js'
 import { FrameWriter, type Summary } from '../../storage/backup/frames.js'
 import { receiptsBucket } from '../../transactions/ports.js'
 import type { Snapshot, SnapshotObject } from '../../transactions/snapshot.js'
@@ -68,10 +69,9 @@ export async function* backupOf(
     let keys = 0
     for (const name of buckets)
       if (isRead(name) && !skipsCorrupt) keys += (await livePartitions(cluster, name)).keys
-    const { hash, seed } = ring
-    yield writer.head({ by: version, begun, keys, hash, seed, options: { ...keptOptions(options) } })
+    yield writer.head({ by: version, begun, keys, ...describeCluster(ring, options, cluster.nodesAtFirst()) })
     for (const name of buckets)
-      yield* bucketFrames(cluster, name, isRead, String(seed), writer, { snapshot, skipped })
+      yield* bucketFrames(cluster, name, isRead, String(ring.seed), writer, { snapshot, skipped })
   } finally {
     snapshot.close()
   }
@@ -104,6 +104,22 @@ const keptNames = ['nodes', 'partitions', 'memory', 'valueBytesMax', ...defaultN
  */
 export function keptOptions(options: Readonly<Record<string, unknown>>): ClusterOptions {
   return Object.fromEntries(keptNames.map((name) => [name, options[name]]))
+}
+
+/** Describes a cluster for the head of a backup. A membership change in progress counts as complete. */
+export function describeCluster(
+  ring: Ring,
+  options: ClusterBase['options'],
+  nodesAtFirst: number,
+): Omit<BackupHead, 'by' | 'begun' | 'keys'> {
+  const { hash, seed } = ring
+  const nodes = remainingNodeCount(ring)
+  return {
+    hash,
+    seed,
+    options: { ...keptOptions(options), nodes },
+    ...(nodesAtFirst !== nodes && { nodesAtFirst }),
+  }
 }
 
 interface Reading {

@@ -27,8 +27,12 @@ function withReplicas(ring: Ring, n: number): Ring {
 }
 
 /** While nodes are leaving, the default n must fit those that remain. */
-function settingsFor(options: ClusterOptions, nodes: number, ring: Ring | undefined): ClusterSettings {
-  const settings = checkClusterOptions({ ...options, nodes })
+function settingsFor(
+  options: ClusterOptions,
+  { nodes, nodesAtFirst }: DataDirectory['identity'],
+  ring: Ring | undefined,
+): ClusterSettings {
+  const settings = { ...checkClusterOptions({ ...options, nodes }), nodesAtFirst }
   const remaining = ring === undefined ? nodes : remainingNodeCount(ring)
   if (settings.defaults.n <= remaining) return settings
   return { ...settings, defaults: checkClusterOptions({ ...options, nodes: remaining }).defaults }
@@ -99,7 +103,7 @@ export async function openCluster(
     // An existing directory fixes the number of nodes; `openDataDirectory` refuses an explicit `nodes` that
     // differs.
     const found = readRing(directory)
-    const checked = identity === undefined ? requested : settingsFor(options, identity.nodes, found?.ring)
+    const checked = identity === undefined ? requested : settingsFor(options, identity, found?.ring)
     const settings = directory === undefined ? checked : withStores(checked, directory)
     if (options.nodes !== undefined) warnOfSmallPool(settings)
     const { n } = settings.defaults

@@ -21,7 +21,7 @@ import { decodeObject, encodeObject } from '../../core/versions/object-codec.js'
 import { now, threadClock } from '../../runtime/threads/clock.js'
 import { type BackupBucket, type BackupHead, type BackupRow, rowsIn } from '../../storage/backup/contents.js'
 import { mergedMarginBytes, objectBytesMaxOf } from '../../storage/buffer/layout.js'
-import { openDataDirectory } from '../../storage/data-directory.js'
+import { type DataDirectory, openDataDirectory } from '../../storage/data-directory.js'
 import type { LocalCluster } from '../cluster/cluster.js'
 import { openCluster } from '../cluster/open-cluster.js'
 
@@ -38,7 +38,7 @@ export interface BucketSurvey extends BackupBucket {
 /** Starts a restore into `dir`, which must be missing or empty. Omitted options are taken from the backup. */
 export async function beginRestore(
   dir: string,
-  { hash, seed, options: kept }: BackupHead,
+  { hash, seed, options: kept, nodesAtFirst }: BackupHead,
   surveyed: readonly BucketSurvey[],
   given: RestoreOptions,
 ): Promise<Restore> {
@@ -48,7 +48,13 @@ export async function beginRestore(
   const buckets = surveyed.filter(({ name }) => isBackedUp(name))
   const misfits = buckets.flatMap((bucket) => misfitsOf(bucket, nodes, memory))
   if (misfits.length > 0) throw cannotRestore(misfits)
-  openDataDirectory(dir, { nodes, partitions: options.partitions, hash, seed }, version).close()
+  const layout = { nodes, partitions: options.partitions, hash, seed }
+  openDataDirectory(dir, layout, version).close()
+  if (nodesAtFirst !== undefined) {
+    // A resized directory must have a stored ring, which the first open creates.
+    await (await openCluster({ ...options, threads: 0 })).close()
+    recordNodesAtFirst(openDataDirectory(dir, layout, version), nodesAtFirst)
+  }
   const cluster = await openCluster(options)
   try {
     for (const bucket of buckets) createBucket(cluster, bucket)
@@ -57,6 +63,15 @@ export async function beginRestore(
     throw error
   }
   return new Restore(cluster)
+}
+
+/** Lets the application open the directory with its original `nodes`, and closes the directory. */
+function recordNodesAtFirst(directory: DataDirectory, nodesAtFirst: number): void {
+  try {
+    directory.queue.runNow(directory.steps.setNodes(directory.identity.nodes, nodesAtFirst))
+  } finally {
+    directory.close()
+  }
 }
 
 /** Lowers the cluster's defaults to fit fewer nodes or less memory. A bucket's own settings never change. */

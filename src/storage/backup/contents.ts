@@ -20,6 +20,8 @@ export interface BackupHead {
   readonly seed: HashSeed
   /** The cluster's nodes, partitions, memory and bucket defaults. */
   readonly options: Readonly<Record<string, unknown>>
+  /** The number of nodes with which the cluster was created, if it has grown or shrunk since. */
+  readonly nodesAtFirst?: number
 }
 
 export interface BackupBucket {
@@ -32,11 +34,12 @@ const isUint32 = (part: unknown): boolean => typeof part === 'number' && part >>
 
 export function headOf(frame: Frame): BackupHead {
   const head = jsonOf(frame) as unknown as BackupHead
-  const { hash, seed, options, begun } = head
+  const { hash, seed, options, begun, nodesAtFirst = 1 } = head
   const isSeed = Array.isArray(seed) && seed.length === 2 && seed.every(isUint32)
   const isHash = hash === 'halfsip' || hash === 'md5'
-  if (isSeed && isHash && typeof options === 'object' && options !== null && typeof begun === 'string')
-    return head
+  const isCount = Number.isInteger(nodesAtFirst) && nodesAtFirst >= 1 && nodesAtFirst <= limits.nodesMax
+  const hasOptions = typeof options === 'object' && options !== null
+  if (isSeed && isHash && isCount && hasOptions && typeof begun === 'string') return head
   throw invalidBackup('has a head that this version of ringspun cannot read')
 }
 

@@ -10,7 +10,7 @@ import { version } from '../../../base/version.js'
 import { checkClusterOptions, publicOptions } from '../../../client/arguments/options.js'
 import { isBackedUp } from '../../../client/catalog/internal-buckets.js'
 import { lastOptionsOf } from '../../../client/cluster/last-options.js'
-import { keptOptions } from '../../../client/operator/backup.js'
+import { describeCluster } from '../../../client/operator/backup.js'
 import { createRing, type Ring } from '../../../core/ring/ring.js'
 import { isLocked, type LockVersion, lockIn } from '../../../core/versions/lock-version.js'
 import type { StoredObject } from '../../../core/versions/object.js'
@@ -176,8 +176,11 @@ async function salvage(directory: ClosedDirectory, listener: SalvageListener): P
   const saved = buckets.all().filter(({ name }) => isBackedUp(name))
   const keys = saved.reduce((sum, bucket) => sum + bucket.keys, 0)
   const isIntact = nodes.every(({ faults }) => faults.length === 0)
-  const options = keptOptions({ ...publicOptions(settings, ring), nodes: ring.nodes.length })
-  const { hash, seed } = ring
+  const cluster = describeCluster(
+    ring,
+    publicOptions(settings, ring),
+    identity.nodesAtFirst ?? identity.nodes,
+  )
   const storedUntil = Math.max(0, ...readers.map(({ meta }) => meta?.storedUntil ?? 0))
   const begun = new Date(Math.min(storedUntil, wall())).toISOString()
   return {
@@ -190,7 +193,7 @@ async function salvage(directory: ClosedDirectory, listener: SalvageListener): P
       nodes,
       losses,
     },
-    head: { by: version, begun, keys, hash, seed, options: { ...options } },
+    head: { by: version, begun, keys, ...cluster },
     buckets: saved.map(({ name, properties }) => ({ name, properties })),
   }
 }
