@@ -118,6 +118,8 @@ export interface SimPlan {
   readonly triggers: boolean
   /** Whether the run ends by checking the replies of counters and sets (contention.ts). */
   readonly checksReplies: boolean
+  /** Whether the run ends by checking the order of writes across gateways (write-order.ts). */
+  readonly checksOrder: boolean
   readonly faults: readonly SimFault[]
   readonly operations: readonly SimOperation[]
 }
@@ -231,6 +233,7 @@ export function planOf(seed: number, options: PlanOptions = {}): SimPlan {
     ...(options.pageMs !== undefined && { pageMs: options.pageMs }),
     exact,
     checksReplies: seed % 4 === 3 && options.style === undefined && options.kinds === undefined,
+    checksOrder: seed % 4 === 1 && options.style === undefined && options.kinds === undefined,
     faults: faults.filter(({ index, at }) => at >= faultFreeMs && (options.faults?.has(index) ?? true)),
     operations: operations
       .filter(({ index }) => options.operations?.has(index) ?? true)

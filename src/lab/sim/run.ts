@@ -11,6 +11,7 @@
 //     promises/     checks acknowledgements and read quorums at the moment when they are made
 //     ending.ts     heals all faults and checks the final state
 //     contention.ts then checks the replies of counters and sets while nodes pause
+//     write-order.ts checks the order of last-write-wins writes across gateways
 //     shrink.ts     minimizes a failing plan
 
 import type { RareBranch } from '../../actors/actor.js'
@@ -32,6 +33,7 @@ import { Sessions } from './sessions.js'
 import type { Timeline } from './timeline.js'
 import { perform } from './workload.js'
 import { World } from './world.js'
+import { checkWriteOrder } from './write-order.js'
 
 export interface RunOutcome {
   readonly seed: number
@@ -113,6 +115,8 @@ export function runPlan(plan: SimPlan, options: RunOptions = {}): RunOutcome {
     }
     if (!isOver()) new Ending(world, sessions, checks, nemesis, applying, counting).run()
     if (plan.checksReplies && checks.violations.length === 0) checkRepliesUnderPauses(world, checks)
+    if (plan.checksOrder && checks.violations.length === 0)
+      checkWriteOrder(world, (check, text) => checks.fail(check, text))
   } catch (error) {
     checks.fail('an invariant is broken', describeThrown(error))
   }

@@ -1,10 +1,20 @@
-// Planted bugs in the hedges of puts (see bugs.mjs). Each has no effect unless a put is hedged.
+// Planted bugs in the hedges of puts (see bugs.mjs). Each has no effect unless a put is late or hedged.
 
-import { back, premature, tooFew } from './checks.mjs'
+import { back, lost, premature, tooFew } from './checks.mjs'
 
 const shortPauses = { kinds: ['pause'], copies: 3, seconds: 10 }
 
 export const hedgingBugs = [
+  {
+    name: "a put's timestamp ignores the writes of other gateways",
+    file: 'actors/gateway/coordinated-put.js',
+    of: 'nextPutTimestamp',
+    plant:
+      (nextPutTimestamp) =>
+      (state, put, { wall }) =>
+        nextPutTimestamp(state, put, { wall, latestStamp: () => 0 }),
+    found: lost,
+  },
   {
     name: 'a hedge starts a new put instead of another attempt',
     file: 'actors/gateway/hedged-puts.js',
