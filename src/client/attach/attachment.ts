@@ -405,13 +405,14 @@ export class Attachment {
     const { core } = next.client
     const { generations } = core.current
     this.next = next
+    // This withdraws the writes of loads, which the next holder's leases would not protect.
+    caches.retire()
     // Move the buckets first: waiting requests need their properties, which the new owning thread does not
     // have yet.
     this.unstored.moveTo(next.unstored)
     requests.moveTo(core.current.requests, (message) => renewedMessage(message, generations))
     this.calls.moveTo(next.calls)
     this.client.stop()
-    caches.retire()
     this.relay?.retire('replaced')
   }
 

@@ -15,6 +15,10 @@ const heartbeatMs: Millis = 250
 export const backgroundStallMs: Millis = 1_000
 /** A thread with a waiting call is more likely to be computing than idle. */
 export const foregroundStallMs: Millis = 5_000
+/** While a load stores its result, a `set` or `delete` of its key waits this long for a renewal. */
+export const storingStallMs: Millis = 600
+
+export type LeaseEnd = 'ended' | 'stalled' | 'stuck'
 
 type AnyLeases = CacheTables['leases']
 
@@ -33,7 +37,7 @@ export function startHeartbeat(
 
 /**
  * Waits for the lease of another thread, and revokes it if it stalls while `isNeeded` is true. Resolves to
- * false if it has stalled but cannot be revoked, or if its result is stuck on the way to `node`.
+ * 'stalled' if its thread has stopped while storing, and to 'stuck' if its write is waiting for `node`.
  */
 export async function outwaitLease(
   { leases, breaker }: CacheTables,
@@ -41,13 +45,14 @@ export async function outwaitLease(
   node: NodeId,
   signal: AbortSignal,
   isNeeded: () => boolean,
-): Promise<boolean> {
+): Promise<LeaseEnd> {
   signal.throwIfAborted()
   const wait = new AbortController()
   const check = async () => {
     // A running loader may outlast the outage. A socket client cannot tell whether it is still running.
     const isStuck = breaker.isOpen(node) && (!(leases instanceof Leases) || leases.isStoring(lease))
-    if (isStuck || (isNeeded() && (await leases.revokeIfStalled(lease)))) wait.abort()
+    if (isStuck) wait.abort('stuck')
+    else if (isNeeded() && (await leases.revokeIfStalled(lease))) wait.abort('stalled')
   }
   const unsubscribe = onAbort(signal, () => wait.abort())
   const timer = setInterval(check, heartbeatMs)
@@ -59,5 +64,5 @@ export async function outwaitLease(
   clearInterval(timer)
   unsubscribe()
   signal.throwIfAborted()
-  return !wait.signal.aborted
+  return wait.signal.aborted ? wait.signal.reason : 'ended'
 }

@@ -5,7 +5,7 @@
 
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
-import { cacheWall, now } from '../../runtime/threads/clock.js'
+import { cacheWall, clearInterval, now } from '../../runtime/threads/clock.js'
 import type { Lease } from '../../runtime/threads/leases.js'
 import { within } from '../../runtime/threads/within.js'
 import type { KeyInput } from '../api/api.js'
@@ -13,7 +13,7 @@ import { noOptions } from '../arguments/option-checks.js'
 import { tierFailed } from '../cluster/diagnostics.js'
 import { storeWaitMsMax } from './batch-stores.js'
 import { type CacheContext, isUsable, stateOf } from './context.js'
-import { foregroundStallMs } from './lease-heartbeat.js'
+import { foregroundStallMs, startHeartbeat, storingStallMs } from './lease-heartbeat.js'
 import { successOf } from './loaded-entry.js'
 import { type LoadSuccess, storeOutcome } from './outcome.js'
 import { keptFrom, type TierLink } from './tier-link.js'
@@ -36,8 +36,10 @@ export async function getFromTier<T>(
     contestedMisses.delete(key.text)
   }
   const lease = await tables.takeLease(key.leaseKey, foregroundStallMs)
+  let heartbeat: NodeJS.Timeout | undefined
   const release = () => {
     if (!lease?.isOwn) return
+    clearInterval(heartbeat)
     tier.endRead(key.text, lease)
     tables.leases.release(lease)
   }
@@ -55,7 +57,8 @@ export async function getFromTier<T>(
       return entries.valueOf(local) as T
     if (found.type === 'value') return found.value
     if (lease?.isOwn) {
-      storing = storeOutcome(context, key, lease, found, false).then(release, release)
+      heartbeat = startHeartbeat(tables.leases, lease, { stallMs: () => storingStallMs }, 0)
+      storing = storeOutcome(context, key, lease, found, { stallMs: storingStallMs }).then(release, release)
       await within(storing, { ms: storeWaitMsMax })
     }
     return entries.valueOf(found.entry) as T

@@ -11,6 +11,7 @@ import type { CacheCluster } from '../../client/cache/cache.js'
 import type { CacheContext } from '../../client/cache/context.js'
 import { missingEntry } from '../../client/cache/entry.js'
 import { openInternally } from '../../client/cache/open-cache.js'
+import { revokeLoad } from '../../client/cache/revocation.js'
 import { invalidationsBucket } from '../../client/catalog/internal-buckets.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { timestampMillis } from '../../core/versions/timestamp.js'
@@ -92,8 +93,9 @@ export class InvalidatingCopies extends ClusterCopies {
     { tables, entries, keys, settings }: CacheContext<unknown>,
     text: string,
   ): Promise<void> {
-    const { key, leaseKey } = keys.identify(Buffer.from(text, 'latin1'))
-    await tables.leases.forbidStoring(leaseKey)
+    const stored = keys.identify(Buffer.from(text, 'latin1'))
+    const { key } = stored
+    await revokeLoad({ tables, entries }, stored)
     // On disk, the entry may be missing only because of a removal that a crash would undo.
     if (settings.keep === 'restart' || this.evenIfClosing(() => entries.find(key)) !== missingEntry)
       await entries.remove(key)

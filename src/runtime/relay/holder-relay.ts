@@ -294,7 +294,7 @@ export class HolderRelay {
         void leases.wait(ask.lease).then(() => reply())
         return
       case 'begin-storing':
-        return reply(leases.beginStoring(ask.lease, ask.msMax))
+        return reply(leases.beginStoring(ask.lease, ask.msMax, ask.stallMs))
       case 'renew':
         leases.renew(ask.lease, ask.stallMs)
         return reply()
@@ -303,10 +303,16 @@ export class HolderRelay {
       case 'is-awaited':
         return reply(leases.isAwaited(ask.lease))
       case 'forbid-storing': {
-        const storing = leases.forbidStoring(ask.key)
+        const storing = leases.forbidStoring(ask.key, !ask.canFence)
         const { last } = this.invalidations
         if (storing === undefined) reply(last)
-        else void storing.then(() => reply(last))
+        else
+          void storing.then((stalled) => {
+            if (stalled !== undefined && ask.canFence) return reply(stalled)
+            // An earlier release cannot fence the key. The load still checks its lease before it writes.
+            if (stalled !== undefined) leases.release(stalled)
+            reply(last)
+          })
         return
       }
       case 'open-snapshot':

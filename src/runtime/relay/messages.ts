@@ -95,10 +95,18 @@ export type Ask =
   | { readonly type: 'renew'; readonly lease: Lease; readonly stallMs: Millis }
   | { readonly type: 'revoke-if-stalled'; readonly lease: Lease }
   | { readonly type: 'wait'; readonly lease: Lease }
-  | { readonly type: 'begin-storing'; readonly lease: Lease; readonly msMax: Millis }
+  | {
+      readonly type: 'begin-storing'
+      readonly lease: Lease
+      readonly msMax: Millis
+      readonly stallMs?: Millis
+    }
   | { readonly type: 'is-awaited'; readonly lease: Lease }
-  /** Since 0.3.0, the response is the number of the last invalidation before the request. */
-  | { readonly type: 'forbid-storing'; readonly key: LeaseKey }
+  /**
+   * Since 0.3.0, the response is the number of the last invalidation before the request. A client that
+   * `canFence` receives the lease instead if its load has stalled while storing.
+   */
+  | { readonly type: 'forbid-storing'; readonly key: LeaseKey; readonly canFence?: boolean }
   | { readonly type: 'open-snapshot'; readonly entry: SnapshotEntry }
   /** The response confirms that all earlier messages have taken effect. */
   | { readonly type: 'sync' }

@@ -49,8 +49,8 @@ export class RelayedLeases {
     return (await this.ask({ type: 'revoke-if-stalled', lease })) === true
   }
 
-  async beginStoring(lease: Lease, msMax: Millis): Promise<boolean> {
-    return (await this.ask({ type: 'begin-storing', lease, msMax })) === true
+  async beginStoring(lease: Lease, msMax: Millis, stallMs: Millis): Promise<boolean> {
+    return (await this.ask({ type: 'begin-storing', lease, msMax, stallMs })) === true
   }
 
   release(lease: Lease): void {
@@ -73,9 +73,9 @@ export class RelayedLeases {
     })
   }
 
-  /** Resolves to the number of the last invalidation before the call, if the holder reports it. */
-  async forbidStoring(key: LeaseKey): Promise<number | undefined> {
-    return (await this.ask({ type: 'forbid-storing', key })) as number | undefined
+  /** Resolves to a stalled lease, or else to the last invalidation's number if the holder reports it. */
+  async forbidStoring(key: LeaseKey): Promise<Lease | number | undefined> {
+    return (await this.ask({ type: 'forbid-storing', key, canFence: true })) as Lease | number | undefined
   }
 
   /** Cancels all of this thread's waits. */
