@@ -40,18 +40,20 @@ export function successOf<T>(
   loaded: LoadedValue<T>,
   startNumber: number,
 ): LoadSuccess<T> {
-  const { value, kept, inheritedSlots = [] } = loaded
+  const { value, kept, inheritedSlots } = loaded
   if (value === undefined) throw loaderEmpty(context.name, loaderKey)
   const { settings } = context
   const { ttl = options.ttl ?? settings.ttl } = kept
   const { stale = options.stale ?? settings.stale, grace = options.grace ?? settings.grace } = kept
   const { prefixes } = context.keys
-  const tags = tagNames(prefixes, [...checkTags(options.tags), ...(kept.tags ?? [])])
-  tags.push(...internalTagsOf(options))
+  const tags = internalTagsOf(options)
+  if (options.tags !== undefined || kept.tags !== undefined)
+    tags.unshift(...tagNames(prefixes, [...checkTags(options.tags), ...(kept.tags ?? [])]))
   const named = context.slotsOf(tags)
-  const unnamed = inheritedSlots.filter((slot) => !named.includes(slot))
+  const unnamed = inheritedSlots?.filter((slot) => !named.includes(slot)) ?? []
   const token = tokenOf(options)
-  const slots = token === undefined ? [...named, ...unnamed] : [...token.slots, ...named, ...unnamed]
+  const slots =
+    token === undefined && unnamed.length === 0 ? named : [...(token?.slots ?? []), ...named, ...unnamed]
   const head = {
     kind: kinds.value,
     createdAt: cacheWall(),
