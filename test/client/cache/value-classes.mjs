@@ -23,11 +23,6 @@ const versioned = (version) =>
     constructor(id) {
       this.id = id
     }
-    // These count the fields of instances, so the static field is still a constant.
-    touch(other) {
-      this.version++
-      other.version += 1
-    }
   }
 const Versioned = versioned(seed)
 

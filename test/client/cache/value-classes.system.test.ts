@@ -10,7 +10,9 @@ const keysIn = async (seed: string): Promise<Record<string, string[]>> =>
   JSON.parse((await promisify(execFile)(process.execPath, [program, seed])).stdout)
 const [first, second] = await Promise.all([keysIn('1'), keysIn('2')])
 
-test.each(Object.keys(first).filter((name) => name !== 'Versioned'))(
+const unshared = ['Versioned', 'Ticket']
+
+test.each(Object.keys(first).filter((name) => !unshared.includes(name)))(
   'two processes share the keys for instances of %s, which depend on the value',
   (name) => {
     const [one, same, other] = first[name] as string[]
@@ -20,6 +22,8 @@ test.each(Object.keys(first).filter((name) => name !== 'Versioned'))(
   },
 )
 
-test('two processes share no key for classes that differ only in a static constant', () => {
-  expect(second.Versioned?.[0]).not.toBe(first.Versioned?.[0])
+test.each(unshared)('two processes share no key if a static field of %s differs', (name) => {
+  const [one, same] = first[name] as string[]
+  expect(same).toBe(one)
+  expect(second[name]?.[0]).not.toBe(one)
 })
