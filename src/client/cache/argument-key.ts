@@ -1,7 +1,7 @@
 // Derives the cache key of a memoized call (cached-function.ts) from its arguments.
 //
 // Invariant: an argument has no key if it shows any sign of state that the key would leave out. A `toJSON`
-// method is trusted to return all the state of its object.
+// method is trusted to return all the state of its object, except for the classes in value-classes.ts.
 
 import { createHash } from 'node:crypto'
 import { isBytes } from '../../base/bytes.js'
@@ -18,6 +18,7 @@ import {
   prototypesOf,
   sourceOf,
 } from './class-identity.js'
+import { omittedSettingsOf } from './value-classes.js'
 
 /** Argument lists whose encoding is longer than this are hashed. */
 const packedBytesMax = 256
@@ -28,6 +29,8 @@ export interface ArgumentKey {
   readonly data: string
   /** Identifies the class and the position of every instance. It is empty for plain data. */
   readonly classes: string
+  /** Like `classes`, but it also identifies the settings that `toJSON` omits, such as a time zone. */
+  readonly variant: string
 }
 
 /**
@@ -36,13 +39,16 @@ export interface ArgumentKey {
  */
 export function keyOfArguments(args: readonly unknown[], namesAllClasses = false): ArgumentKey {
   const classes: unknown[] = []
+  const settings: unknown[] = []
   const forms = args.map((argument, position) => {
     if (argument === undefined) return []
     if (typeof argument === 'number' || typeof argument === 'string') return [argument]
-    const walk: Walk = { path: ['arguments'], extras: [], classes, namesAllClasses }
+    const walk: Walk = { path: ['arguments'], extras: [], classes, settings, namesAllClasses }
     return [partOf(argument, position, walk), ...walk.extras]
   })
-  return { data: textOf(forms), classes: classes.length === 0 ? '' : textOf(classes) }
+  const classesText = classes.length === 0 ? '' : textOf(classes)
+  const variant = settings.length === 0 ? classesText : textOf([classes, JSON.stringify(settings)])
+  return { data: textOf(forms), classes: classesText, variant }
 }
 
 function textOf(parts: readonly unknown[]): string {
@@ -61,6 +67,8 @@ interface Walk {
   readonly extras: unknown[]
   /** The identity and the path of every instance in any argument. */
   readonly classes: unknown[]
+  /** The settings that `toJSON` omits, each with the number of its instance among `classes`. */
+  readonly settings: unknown[]
   readonly namesAllClasses: boolean
 }
 
@@ -99,7 +107,11 @@ function dataOf(value: unknown, walk: Walk): unknown {
   const hasBehavior = typeof toJSON !== 'function' && prototypes.some(hasMethods)
   if (hasBehavior || (walk.namesAllClasses && prototypes.length > 0))
     walk.extras.push([String(value.constructor?.name), ...walk.path])
-  if (typeof toJSON === 'function') return partOf(toJSON.call(value), 'toJSON', walk)
+  if (typeof toJSON === 'function') {
+    const omitted = omittedSettingsOf(fields)
+    if (omitted !== undefined) walk.settings.push(walk.classes.length, omitted)
+    return partOf(toJSON.call(value), 'toJSON', walk)
+  }
   const names = Object.keys(value).sort()
   const isOpaque = names.length === 0 && hasBehavior
   if (isOpaque || prototypes.some(mayHideState))

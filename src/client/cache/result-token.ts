@@ -50,7 +50,7 @@ export class ResultToken {
     return entry === undefined ? this.wasStored : parseToken(entry.value) !== this.text
   }
 
-  /** Returns the result in the form for a tier. Strings and bytes keep their type, which a tier may require. */
+  /** Adds the token to a result for a tier. Strings and bytes keep their type, which a tier may require. */
   wrap(result: unknown): unknown {
     if (typeof result === 'string') return this.text + result
     return isBytes(result) ? Buffer.concat([Buffer.from(this.text), result]) : [this.text, result]

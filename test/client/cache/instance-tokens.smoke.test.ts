@@ -105,3 +105,28 @@ test('a call runs uncached if the tier returns something else for its token', as
   })
   expect([await find(id), await find(id)]).toEqual([1, 2])
 })
+
+test('a delete by plain data removes the stale result and the failure of an instance', async () => {
+  const { cache, find } = await open({ stale: 600_000, grace: 600_000, retryAfter: 600_000 })
+  await find(id)
+  clock.advance(610_000)
+  await find.delete('a')
+  await expect(
+    cache.cached((_: unknown) => Promise.reject(new Error('down')), { name: 'find' })(id),
+  ).rejects.toThrow('down')
+  await expect(find(id)).rejects.toThrow('down')
+  await find.delete('a')
+  expect(await find(id)).toBe(2)
+})
+
+test.each([600_000, Infinity])(
+  'a short-lived token from the tier is renewed for a ttl of %d',
+  async (ttl) => {
+    const { tier, stored } = mapTier()
+    const { cache, find } = await open({ tier, ttl, jitter: 0.5 })
+    stored.set(tokenKey, { value: 'a'.repeat(16), expiresAt: cacheWall() + 600_000 })
+    await find(id)
+    await expect.poll(() => cache.peek(tokenKey)?.freshForMs).toBeGreaterThanOrEqual(2 * ttl)
+    expect(stored.get(tokenKey)?.value).toBe('a'.repeat(16))
+  },
+)

@@ -1,0 +1,91 @@
+// Tests that memoized keys include the settings that `toJSON` omits, and the static fields of classes.
+
+import { runInNewContext } from 'node:vm'
+import dayjs from 'dayjs'
+import 'dayjs/locale/de.js'
+import duration from 'dayjs/plugin/duration.js'
+import timezone from 'dayjs/plugin/timezone.js'
+import utc from 'dayjs/plugin/utc.js'
+import Decimal from 'decimal.js'
+import { DateTime, Duration } from 'luxon'
+import { expect, test } from 'vitest'
+import { keyOfArguments } from '../../../dist/client/cache/argument-key.js'
+
+for (const plugin of [utc, timezone, duration]) dayjs.extend(plugin)
+const time = '2026-03-01T20:00:00Z'
+const zones = ['America/Denver', 'America/Phoenix']
+const luxonDate = (options: object = {}) =>
+  DateTime.fromISO(time, { zone: zones[0], locale: 'en', ...options })
+const variantOf = (...args: unknown[]) => keyOfArguments(args).variant
+
+test.each(
+  Object.entries({
+    'Day.js dates': () => [
+      dayjs(time),
+      dayjs.utc(time),
+      dayjs(time).locale('de'),
+      ...[60, 120].map((offset) => dayjs(time).utcOffset(offset)),
+      ...zones.map((zone) => dayjs(time).tz(zone)),
+    ],
+    'Day.js durations': () => [dayjs.duration(5), dayjs.duration(5).locale('de')],
+    'Luxon dates': () =>
+      [
+        {},
+        { zone: zones[1] },
+        { zone: 'UTC-7' },
+        { locale: 'de' },
+        { numberingSystem: 'arab' },
+        { outputCalendar: 'hebrew' },
+        { weekSettings: { firstDay: 3, minimalDays: 1, weekend: [1] } },
+      ].map(luxonDate),
+    'Luxon durations': () => [
+      Duration.fromMillis(1_000),
+      ...[{}, { locale: 'fi' }, { conversionAccuracy: 'longterm' }].map((options) =>
+        Duration.fromObject({ seconds: 1 }, options),
+      ),
+    ],
+    decimals: () =>
+      [{}, { rounding: 1 }, { precision: 3 }, { modulo: 9 }].map(
+        (options) => new (Decimal.clone(options))('2.5'),
+      ),
+  }),
+)('%s with different settings have equal data, but their own results', (_, create) => {
+  const keys = () => create().map((value) => keyOfArguments([{ nested: [value] }]))
+  expect(new Set(keys().map(({ data }) => data)).size).toBe(1)
+  expect([...new Set(keys().map(({ variant }) => variant))]).toEqual(keys().map(({ variant }) => variant))
+})
+
+test('equal values have one key, however they were created and used', () => {
+  const used = luxonDate()
+  used.toFormat('MMMM cccc WW')
+  for (const [one, other] of [
+    [used, DateTime.fromMillis(Date.parse(time)).setZone(zones[0]).setLocale('en')],
+    [dayjs(time).tz(zones[0]), dayjs.tz('2026-03-01 13:00', zones[0])],
+    [dayjs.utc(time), dayjs(time).add(1, 'hour').utc().subtract(1, 'hour')],
+    [Duration.fromObject({ days: 1, hours: 2 }), Duration.fromObject({ hours: 2, days: 1 })],
+    [new Decimal('2.50'), new (Decimal.clone())(5).div(2)],
+  ])
+    expect(keyOfArguments([one])).toEqual(keyOfArguments([other]))
+})
+
+/** Two classes with one fingerprint lose it, which changes the key of the first. */
+function haveOneFingerprint(members: string): boolean {
+  const [one, other] = [1, 2].map((index) =>
+    runInNewContext(`new (class Query { static index = index; id = 1; ${members} })`, { index }),
+  )
+  const before = variantOf(one)
+  variantOf(other)
+  return variantOf(one) !== before
+}
+
+test.each([
+  'run() { const index = Query.index\n++this.id }',
+  '/* Query.index++ */',
+  'next() { Query.index++ }',
+])('a static field is part of the fingerprint of a class with the member %j', (members) =>
+  expect(haveOneFingerprint(members)).toBe(false),
+)
+
+test.each(['ObjectId', 'ObjectID'])("the counter of bson's %s is not part of its fingerprint", (type) => {
+  expect(haveOneFingerprint(`get _bsontype() { return '${type}' }`)).toBe(true)
+})
