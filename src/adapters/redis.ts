@@ -15,6 +15,8 @@ import { now } from '../runtime/threads/clock.js'
 import { commandsOf, type RedisClient, type RedisCommands } from './redis-tier/client.js'
 import { InvalidationLog } from './redis-tier/invalidation-log.js'
 import { decodeRecord, encodeRecord, versionBytes } from './redis-tier/record.js'
+import { restrictionWarnings } from './redis-tier/restrictions.js'
+import { type SharedClient, sharedClientOf } from './redis-tier/shared-client.js'
 import { Watcher } from './redis-tier/watcher.js'
 import { tierTimeoutMsDefault, withTimeout } from './redis-tier/with-timeout.js'
 import { isOutOfMemory, ValueWriter, writeTombstone } from './redis-tier/writes.js'
@@ -46,7 +48,7 @@ export function redisTier<T>(client: RedisClient, options: RedisTierOptions): Ti
   if (typeof prefix !== 'string' || prefix === '')
     throw invalidOption('prefix', 'the string that prefixes all Redis keys of this cache', prefix)
   checkInteger('timeout', timeout, 1, limits.timeoutMsMax)
-  return new RedisTier(commandsOf(client), prefix, timeout)
+  return new RedisTier(commandsOf(client), sharedClientOf(client), prefix, timeout)
 }
 
 /** After a command times out, loads bypass the tier for this long. */
@@ -73,6 +75,7 @@ class RedisTier<T> implements Tier<T> {
   private log: InvalidationLog
   private watcher: Watcher | undefined
   private changed: ((what: TierChange) => void) | undefined
+  private warn: ((text: string) => void) | undefined
   private readonly values: ValueWriter
   /** The state that each load in flight found in Redis, by key. */
   private readonly found = new Map<string, Found>()
@@ -80,6 +83,7 @@ class RedisTier<T> implements Tier<T> {
 
   constructor(
     private readonly redis: RedisCommands,
+    private readonly shared: SharedClient,
     prefix: string,
     private readonly timeout: Millis,
   ) {
@@ -87,7 +91,7 @@ class RedisTier<T> implements Tier<T> {
     // This cannot collide with a cache key, because a cache key that starts with NUL contains a second NUL.
     this.logKey = this.keyOf('\0invalidations')
     this.log = new InvalidationLog(redis, this.logKey, this.writer, timeout, () => {})
-    this.values = new ValueWriter(redis)
+    this.values = new ValueWriter(redis, () => this.warn?.(restrictionWarnings.scripts))
   }
 
   /** Returns the Redis key for a cache key, which is a binary string with one character per byte. */
@@ -172,21 +176,29 @@ class RedisTier<T> implements Tier<T> {
     }
   }
 
-  watch(changed: (what: TierChange) => void, lost: () => void, process: string): () => void {
+  watch(
+    changed: (what: TierChange) => void,
+    lost: () => void,
+    process: string,
+    warn?: (text: string) => void,
+  ): () => void {
     if (this.watcher !== undefined) {
       const reason = 'this tier belongs to another cache: create one per cache, each with its own prefix'
       throw new RingspunError('option-invalid', reason, { option: 'tier' })
     }
-    const { redis, prefix, timeout, logKey } = this
+    const { shared: redis, prefix, timeout, logKey } = this
     const writer = createHash('sha256').update(process).digest().subarray(0, 8)
     const log = new InvalidationLog(redis, logKey, writer, timeout, (entry) => {
       if (entry === undefined) lost()
       else changed({ tags: entry.tags ?? 'all', how: entry.how })
     })
-    const watcher = new Watcher({ redis, prefix, timeout, log, logKey, writer }, changed, lost)
-    Object.assign(this, { writer, log, watcher, changed })
+    const refused = () => warn?.(restrictionWarnings.tracking)
+    const watcher = new Watcher({ redis, prefix, timeout, log, logKey, writer }, changed, lost, refused)
+    const unschedule = redis.schedule(watcher)
+    Object.assign(this, { writer, log, watcher, changed, warn })
     return () => {
       watcher.close()
+      unschedule()
       if (this.watcher === watcher) Object.assign(this, { watcher: undefined, changed: undefined })
     }
   }
@@ -212,6 +224,7 @@ class RedisTier<T> implements Tier<T> {
     load?: { readonly signal: AbortSignal | undefined; readonly onLate: () => void },
   ): Promise<R> {
     const { watcher, timeout } = this
+    this.shared.markUsed()
     const deadline = now() + timeout
     let hasFailed = false
     const whenReady = async () => {

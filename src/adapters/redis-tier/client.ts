@@ -27,7 +27,16 @@ export interface RedisCommands {
   /** True until the application connects the client or, with ioredis's `lazyConnect`, sends a command. */
   isUnopened(): boolean
   /** Undefined for a single server. */
-  readonly cluster?: RedisClusterCommands
+  readonly cluster?: RedisClusterCommands | undefined
+  /** Undefined if commands do not connect an unopened client. */
+  createStandIn?(): StandIn
+}
+
+/** A client of the tier's own, with the options of a lazy client that the application has not connected. */
+export interface StandIn extends RedisCommands {
+  /** True once the application's client is ready or closed, or the stand-in has stopped reconnecting. */
+  isObsolete(): boolean
+  close(): void
 }
 
 export interface RedisClusterCommands {
@@ -85,7 +94,7 @@ interface Ioredis extends RedisClient {
   readonly status: string
   callBuffer(command: Argument, ...args: readonly Argument[]): Promise<unknown>
   sendCommand(command: IoredisCommand): Promise<unknown>
-  duplicate(options: object): IoredisConnection
+  duplicate(options?: object): IoredisConnection
 }
 
 type NatTarget = { readonly host: string; readonly port: number } | null | undefined
@@ -122,6 +131,16 @@ function ioredisCommands(client: Ioredis): RedisCommands {
       caller.callBuffer(name.toString().toLowerCase(), ...rest, key, ...args),
     servers: () => single,
     isUnopened: () => client.status === 'wait',
+    createStandIn() {
+      const standIn = client.duplicate()
+      // Its commands report the errors.
+      standIn.on('error', () => {})
+      return {
+        ...commandsOf(standIn),
+        isObsolete: () => client.status === 'ready' || client.status === 'end' || standIn.status === 'end',
+        close: () => standIn.disconnect(),
+      }
+    },
   }
 }
 

@@ -8,12 +8,15 @@ import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import { clearTimeout, setTimeout } from '../../runtime/threads/clock.js'
 import type { RedisConnection, RedisServer } from './client.js'
+import { isDenied } from './restrictions.js'
 import { withTimeout } from './with-timeout.js'
 
 export interface ListenerEvents {
   /** Called with the full names of the changed keys. */
   changed(keys: readonly Buffer[]): void
   lost(): void
+  /** Called each time the server denies tracking. */
+  refused(): void
 }
 
 /** The channel on which Redis publishes invalidated keys. */
@@ -78,18 +81,20 @@ export class Listener {
 
   /** Starts tracking. The connection redirects invalidations to itself, so one RESP2 connection suffices. */
   private async track(connection: RedisConnection): Promise<void> {
-    const id = String(await connection.send(['CLIENT', 'ID']))
     try {
+      const id = String(await connection.send(['CLIENT', 'ID']))
       await connection.send(['CLIENT', 'TRACKING', 'ON', 'REDIRECT', id, 'BCAST', 'PREFIX', this.prefix])
+      await connection.subscribe(channel, (message) => {
+        // A message without a list stands for all keys on the server.
+        if (Array.isArray(message)) this.events.changed(message)
+        else this.events.lost()
+      })
     } catch (error) {
+      if (!isDenied(error)) throw error
+      this.events.refused()
       const reason = `the server refuses CLIENT TRACKING, which requires Redis 6 or later: ${String(error)}`
       throw new RingspunError('tier-failed', reason, {}, error)
     }
-    await connection.subscribe(channel, (message) => {
-      // A message without a list stands for all keys on the server.
-      if (Array.isArray(message)) this.events.changed(message)
-      else this.events.lost()
-    })
   }
 
   private ended(connection: RedisConnection | undefined): void {

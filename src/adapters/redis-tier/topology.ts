@@ -1,14 +1,20 @@
 // Verifies that a cluster client knows the current primaries. A client learns of a new primary only from a
 // redirected command, and a host that serves only hits sends none. A primary that is cut off from the others
 // does not know that it has been replaced, so every primary is asked.
+//
+// Invariant: calls share a survey only if they are simultaneous, so no call relies on an earlier reply.
 
 import { RingspunError } from '../../base/errors.js'
+import { getOrInsert } from '../../base/maps.js'
 import type { Millis } from '../../base/units.js'
+import { queueMicrotask } from '../../runtime/threads/clock.js'
 import { type RedisClusterCommands, type RedisCommands, unlessRefused } from './client.js'
 import { withTimeout } from './with-timeout.js'
 
 /** One range in the reply to CLUSTER SLOTS. Its replicas follow the primary. */
 type SlotRange = readonly [first: unknown, last: unknown, primary: readonly unknown[]]
+
+const surveys = new WeakMap<RedisCommands, Promise<unknown>>()
 
 /**
  * Resolves if each server that the client takes for a primary names the same primaries as the client.
@@ -17,9 +23,13 @@ type SlotRange = readonly [first: unknown, last: unknown, primary: readonly unkn
 export async function confirmPrimaries(redis: RedisCommands, timeout: Millis): Promise<void> {
   const { cluster } = redis
   if (cluster === undefined) return
-  const known = new Set(redis.servers().map(({ address }) => address))
+  const survey = getOrInsert(surveys, redis, () => {
+    queueMicrotask(() => surveys.delete(redis))
+    const known = new Set(redis.servers().map(({ address }) => address))
+    return Promise.all([...known].map((address) => ask(cluster, address, known)))
+  })
   try {
-    await withTimeout(timeout, () => Promise.all([...known].map((address) => ask(cluster, address, known))))
+    await withTimeout(timeout, () => survey)
   } catch (error) {
     cluster.rediscover(undefined)
     throw error

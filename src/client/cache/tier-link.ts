@@ -97,7 +97,7 @@ export class TierLink<T> {
     return this.tier === tier
   }
 
-  watch(changes: TierChanges, process: string): void {
+  watch(changes: TierChanges, process: string, warn: (text: string) => void): void {
     const { tier } = this
     if (tier.watch === undefined) return
     const keyChanged = (key: string, isMissing: boolean) => {
@@ -113,6 +113,7 @@ export class TierLink<T> {
       },
       () => changes.lost(),
       process,
+      warn,
     )
     this.changes = changes
   }
