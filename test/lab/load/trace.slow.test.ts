@@ -321,3 +321,23 @@ describe('a large file', () => {
     ])
   })
 })
+
+describe("a table from a web server's log", () => {
+  const rows = 'OPTIONS,/a,-\nGET,/a,1200\nPATCH,/b,80\n-,-,-\nGET,/a,-\nPROPFIND,/c,7\nPURGE,/a,0\n'
+
+  it.each(['method,url,bytes\n', 'request_method,request_uri,body_bytes_sent\n', ''])(
+    'is replayed without the methods that a cache does not have, given the header %j',
+    async (header) => {
+      const { requests, notes } = await read(header + rows)
+      expect(requests.map(({ operation, key, size }) => `${operation} ${key} ${size}`).join()).toBe(
+        'get /a 1200,put /b 80,get /a 0,delete /a 0',
+      )
+      expect(notes.join()).toContain('skipped 3 rows')
+    },
+  )
+
+  it('is refused if a method is unknown, or if every row is skipped', async () => {
+    expect(await refusalOf('method,url\nGET,/a\nOslo,/b\n')).toContain('line 3: the operation must be')
+    expect(await refusalOf('method,url\nOPTIONS,/a\n')).toContain('has no requests: skipped 1 row')
+  })
+})

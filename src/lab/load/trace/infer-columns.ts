@@ -4,7 +4,7 @@
 
 import { limits } from '../../../base/limits.js'
 import type { CsvRow } from '../../../tables/rows.js'
-import { type Columns, isNumber, operationOf } from './requests.js'
+import { type Columns, isNumber, isSkippedMethod, operationOf } from './requests.js'
 
 /** `ordered` numbers are constant or move in one direction, which times do, but so can sizes and keys. */
 type Kind = 'empty' | 'operation' | 'time' | 'ordered' | 'number' | 'text'
@@ -17,13 +17,20 @@ const unixTime = /^(?:1[1-9]|2[01])\d{8}(?:\d{3}){0,3}(?:\.\d+)?$/
 const trendValuesMin = 20
 
 function cellsOf(rows: readonly CsvRow[], column: number): string[] {
-  return rows.map((row) => row.cells[column] ?? '').filter((cell) => cell !== '')
+  return rows.map((row) => row.cells[column] ?? '').filter((cell) => cell !== '' && cell !== '-')
+}
+
+/** Words such as `options` and `trace` may also be names or keys, so alone they count only in uppercase. */
+function areOperations(cells: readonly string[]): boolean {
+  const others = cells.filter((cell) => operationOf(cell) === undefined)
+  if (!others.every(isSkippedMethod)) return false
+  return others.length < cells.length || others.every((cell) => cell === cell.toUpperCase())
 }
 
 export function kindOf(rows: readonly CsvRow[], column: number): Kind {
   const cells = cellsOf(rows, column)
   if (cells.length === 0) return 'empty'
-  if (cells.every((cell) => operationOf(cell) !== undefined)) return 'operation'
+  if (areOperations(cells)) return 'operation'
   if (cells.every((cell) => dateOrClock.test(cell))) return 'time'
   if (!cells.every(isNumber)) return 'text'
   const values = cells.map(Number)

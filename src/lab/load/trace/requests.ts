@@ -31,12 +31,26 @@ const words: ReadonlyMap<string, TraceOperation> = new Map([
   ...['get', 'gets', 'read', 'r', 'lookup', 'head', 'get_lease'].map((word) => [word, 'get'] as const),
   ...['set', 'put', 'write', 'w', 'add', 'insert', 'update', 'replace'].map((word) => [word, 'put'] as const),
   ...['cas', 'append', 'prepend', 'incr', 'decr', 'post', 'set_lease'].map((word) => [word, 'put'] as const),
-  ...['delete', 'del', 'remove', 'd'].map((word) => [word, 'delete'] as const),
+  ['patch', 'put'],
+  ...['delete', 'del', 'remove', 'd', 'purge'].map((word) => [word, 'delete'] as const),
 ])
 
 export function operationOf(word: string): TraceOperation | undefined {
   // Most files use lowercase, so try that before converting the word.
   return words.get(word) ?? words.get(word.toLowerCase())
+}
+
+/** These methods of HTTP and WebDAV have no counterpart in a cache. */
+export function isSkippedMethod(word: string): boolean {
+  return /^(?:options|connect|trace|pri|propfind|proppatch|mkcol|copy|move|(?:un)?lock|report|search)$/i.test(
+    word,
+  )
+}
+
+/** A web server logs the method `-` for a connection that sent no request. */
+export function isSkipped({ operation }: Columns, row: CsvRow): boolean {
+  const word = cellOf(row, operation)
+  return word === '-' || isSkippedMethod(word)
 }
 
 /** Accepts numbers as programs and spreadsheets print them: 120, 120.0 and 1.20E+02. */
@@ -49,8 +63,8 @@ export const columnsAdvice = 'name the columns, as in columns=time.key.size, wit
 export function readRequest(columns: Columns, row: CsvRow, fault: Fault): TraceRequest {
   const { line } = row
   const key = keyOf(cellOf(row, columns.key), line, fault)
-  const size = integerOf(cellOf(row, columns.size), 'the size must be a whole number of bytes', line, fault)
-  if (size !== undefined && size !== (columns.constantSize ?? size))
+  const size = sizeOf(cellOf(row, columns.size), line, fault)
+  if (size !== undefined && cellOf(row, columns.size) !== '-' && size !== (columns.constantSize ?? size))
     throw fault(
       line,
       `column ${(columns.size as number) + 1} could hold either times or sizes: ${columnsAdvice}`,
@@ -84,6 +98,11 @@ function integerOf(cell: string, rule: string, line: number, fault: Fault): numb
   const value = isNumber(cell) ? Number(cell) : Number.NaN
   if (Number.isSafeInteger(value)) return value
   throw fault(line, `${rule}, got ${shown(cell)}`)
+}
+
+/** A web server logs the size `-` for a response without a body. */
+function sizeOf(cell: string, line: number, fault: Fault): number | undefined {
+  return cell === '-' ? 0 : integerOf(cell, 'the size must be a whole number of bytes', line, fault)
 }
 
 /** For "no expiry", memcached uses 0 and Redis -1. */

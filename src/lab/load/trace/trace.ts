@@ -11,7 +11,7 @@ import { peekSample, sampleOf } from '../../../tables/rows.js'
 import type { LayoutOptions } from '../../../tables/table.js'
 import { type Fault, readText } from '../../../tables/text.js'
 import { detectTrace, type TraceTable } from './columns.js'
-import { readCount, readRequest, type TraceOperation, type TraceRequest } from './requests.js'
+import { isSkipped, readCount, readRequest, type TraceOperation, type TraceRequest } from './requests.js'
 
 export interface TraceOptions extends LayoutOptions {
   /** The column names, such as `time.key.size`. If unset, read from the header or inferred from the data. */
@@ -34,6 +34,8 @@ export class Trace {
   length = 0
   /** The number of requests for all clients. */
   total = 0
+  /** The number of rows whose HTTP method has no counterpart in a cache. */
+  skipped = 0
   /** The position of each request among those of all clients. */
   private positions = new Uint32Array(1024)
   private readonly keys: string[] = []
@@ -110,6 +112,7 @@ export async function loadTrace(file: string, options: TraceOptions): Promise<Tr
   const table = detectTrace(sampleOf(text, fault), options, columns, fault)
   const isComplete = await addRequests(trace, table, text.all, options, fault)
   trace.notes.push(...table.reader.notes(table.choices).map((note) => `${file}: ${note}`))
+  if (trace.skipped > 0) trace.notes.push(`${file}: ${describeSkipped(trace)}`)
   if (!isComplete)
     trace.notes.push(`${file} has more than ${requestsMax} requests: the run uses the first of them`)
   return trace
@@ -128,6 +131,10 @@ async function addRequests(
     for (const row of rows) {
       if (trace.total === requestsMax) return false
       if (row.error !== undefined) throw fault(row.line, row.error)
+      if (isSkipped(columns, row)) {
+        trace.skipped++
+        continue
+      }
       const read = readRequest(columns, row, fault)
       const request = columns.ttl === undefined ? read : withLastTtl(read, ttls)
       const isOwn = clients === 1 || crc32(request.key) % clients === client
@@ -138,8 +145,13 @@ async function addRequests(
       }
     }
   }
-  if (trace.total === 0) throw fault(undefined, 'has no requests')
+  if (trace.total === 0)
+    throw fault(undefined, `has no requests${trace.skipped > 0 ? `: ${describeSkipped(trace)}` : ''}`)
   return true
+}
+
+function describeSkipped({ skipped }: Trace): string {
+  return `skipped ${skipped} ${skipped === 1 ? 'row' : 'rows'} whose method is not a read, write or delete, such as OPTIONS`
 }
 
 /**
