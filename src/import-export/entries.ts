@@ -17,6 +17,7 @@ import { encodeOperation, type Operation } from '../core/crdt/operation.js'
 import { noEvent, replacement } from '../core/crdt/replacement.js'
 import { type DataType, dataTypes, type Item, kinds } from '../core/crdt/typed-value.js'
 import type { Conflicts } from '../core/versions/object.js'
+import { dumpAdvice, isExpiryName } from './dump-records.js'
 import { checkJsonSize, detachSiblings } from './json-text.js'
 import {
   bytesOf,
@@ -76,7 +77,7 @@ export function entryOf(line: Buffer, rules: BucketRules): ImportEntry {
   if (!isObject(json))
     return refuse(`expected an object such as {"key":"ann","value":1}, got ${describe(json)}`)
   const { key, siblings } = json
-  if (key === undefined) return refuse(`the object has no "key": ${keyHint}`)
+  if (key === undefined) return refuse(`the object has no "key": ${dumpAdvice(json) ?? keyHint}`)
   checkNames(json, siblings === undefined ? ['key', ...versionNames] : ['key', 'siblings'])
   if (siblings === undefined) return { key: keyOf(key), versions: [versionOf(json, rules)] }
   if (!Array.isArray(siblings) || siblings.length === 0) return refuseSiblings()
@@ -102,7 +103,9 @@ function checkNames(json: JsonObject, allowed: readonly string[]): void {
   const remedy = allowed.includes('siblings')
     ? 'move it into the siblings'
     : `move it into "value", or ${keyHint}`
-  refuse(`unexpected property ${describe(unknown)}: ${remedy}`)
+  const caveat =
+    isExpiryName(unknown) && unknown !== 'expiresAt' ? '; only "expiresAt" makes a key expire' : ''
+  refuse(`unexpected property ${describe(unknown)}: ${dumpAdvice(json) ?? remedy + caveat}`)
 }
 
 function refuseSiblings(): never {
@@ -138,7 +141,8 @@ function keyOf(json: Json): Buffer {
   return refuse(`the key has ${key.length} bytes, and the limit is ${limits.keyBytesMax}`)
 }
 
-function versionOf({ value, type, expiresAt: expiry }: JsonObject, rules: BucketRules): ImportVersion {
+function versionOf(json: JsonObject, rules: BucketRules): ImportVersion {
+  const { value, type, expiresAt: expiry } = json
   if (value === undefined) return refuse('the object has no "value"')
   const expiresAt = expiry === undefined ? 0 : expiryOf(expiry)
   const { valueBytesMax } = rules
@@ -156,8 +160,12 @@ function versionOf({ value, type, expiresAt: expiry }: JsonObject, rules: Bucket
     case 'map':
     case 'hash':
       return { expiresAt, operation: replacing(dataTypes.map, mapItems(value, type, rules), rules) }
-    default:
-      return refuse(`"type" must be bytes, counter, map, hash or set, got ${describe(type)}`)
+    default: {
+      const advice = dumpAdvice(json)
+      return refuse(
+        `"type" must be bytes, counter, map, hash or set, got ${describe(type)}${advice ? `: ${advice}` : ''}`,
+      )
+    }
   }
 }
 

@@ -12,6 +12,7 @@ import { encodeValue } from '../client/values/codec.js'
 import { type CsvRow, peekSample, sampleOf, utf8Of } from '../tables/rows.js'
 import { type Fault, readText, type Source } from '../tables/text.js'
 import { type Csv, type CsvOptions, detectCsv } from './csv-columns.js'
+import { dumpWarning } from './dump-records.js'
 import { type BucketRules, jsonTextOf, notUtf8 } from './entries.js'
 import { convert, IndexedStrings } from './field-types.js'
 import { type JsonRecord, JsonSplitter } from './json-records.js'
@@ -40,6 +41,7 @@ export class FileSource implements ImportSource {
   private csv: Csv | undefined
   private indexed: IndexedStrings | undefined
   private emptyParts = new EmptyKeyParts()
+  private dumpWarning: string | undefined
 
   constructor(
     private readonly source: Source,
@@ -84,6 +86,7 @@ export class FileSource implements ImportSource {
       ...(this.csv === undefined ? [] : csvNotes(this.csv)),
       ...(this.indexed?.warnings ?? []),
       ...this.emptyParts.warnings,
+      ...(this.dumpWarning === undefined ? [] : [this.dumpWarning]),
     ]
   }
 
@@ -133,6 +136,7 @@ export class FileSource implements ImportSource {
       const key = joinKey(keyParts)
       this.emptyParts.add(keyParts, place)
       this.indexed?.add(value)
+      this.dumpWarning ??= dumpWarning(value)
       return { place, entry: Buffer.from(JSON.stringify({ key, value: toJson(value) })) }
     } catch (error) {
       if (!(error instanceof RingspunError)) throw error

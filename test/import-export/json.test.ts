@@ -230,3 +230,24 @@ it('a file of Redis commands is refused as such, but CSV whose cells look like c
   expect(await read('key,value\nSET a 1,x\nSET b 2,y\n')).toHaveLength(2)
   expect(await read('set of keys,key\nx,a\ny,b\n')).toHaveLength(2)
 })
+
+describe('a JSON dump of Redis', () => {
+  it.each([
+    '{"db":0,"key":"a","ttl":900,"type":"string","value":"ann","size":3}',
+    '{"key":"a","type":"hash","value":{"city":"Oslo"},"ttl":1900000000000}',
+    '{"key":"a","type":"ZSET","value":[]}',
+    '{"a":{"type":"string","value":"ann","ttl":900}}',
+  ])('%s is refused with advice that keeps its types and expiries', (line) => {
+    expect(() => entry(line)).toThrow(/load the dump into a Redis server, and import from that server's URL$/)
+  })
+
+  it.each([
+    [{ key: 'a', type: 'string', value: 'ann', ttl: 900 }, /^Warning: .* dump of Redis/],
+    [{ key: 'a', value: 'ann', ttl: 900 }, /^Warning: "ttl" .* never expire/],
+    [{ key: 'a', type: 'coupon', value: 5 }, /^$/],
+  ])('with --key, %j is stored whole, and the notes match %s', async (value, notes) => {
+    const source = sourceOf(JSON.stringify(value), { key: 'key' })
+    expect(await readAll(source)).toEqual([{ key: 'a', value }])
+    expect(source.notes.join()).toMatch(notes)
+  })
+})
