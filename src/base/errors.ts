@@ -162,7 +162,7 @@ export const errorTable = {
     'install the missing component if the message names one; otherwise check the disk (free space, permissions, open file limit, hardware) and that the data directory has not been moved or deleted',
   ),
   bundled: refused(
-    "exclude ringspun from the bundle: `--packages=external` for esbuild, `external: ['ringspun']` for other bundlers",
+    "exclude ringspun from the bundle: `--packages=external` for esbuild, `externals: { ringspun: 'commonjs ringspun' }` for webpack, `external: ['ringspun']` for Rollup and Rolldown",
   ),
   'package-changed': refused(
     'restart the process, and set RINGSPUN_CACHE_DIR to a writable folder so that it survives the next install',
