@@ -15,7 +15,8 @@ export class Judge {
 
   /** Whether a read found neither the write nor a version that replaces it. */
   isMissing(write: SimWritten, found: Found): boolean {
-    if (!Oracle.isLatest(write.key)) return !this.oracle.coveredBy(found).has(write.id)
+    if (!Oracle.isLatest(write.key))
+      return !this.oracle.coveredBy(found).has(write.id) && !this.oracle.mayBeDiscarded(write, found)
     // With last-write-wins, any concurrent write may have won, but an earlier write may not.
     const candidates: SimWritten[] = []
     for (const id of found.ids) {

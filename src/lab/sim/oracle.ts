@@ -137,6 +137,25 @@ export class Oracle {
     return covered
   }
 
+  /**
+   * Whether the write may be absent because a later put discarded it, or the write that replaced it, as a
+   * dead sibling. Every value that the dead write replaced must then be absent too.
+   */
+  mayBeDiscarded({ id, key }: SimWritten, { ids }: Found): boolean {
+    const isFollowed = (dead: SimWritten) =>
+      ids.some((each) => {
+        const later = this.writes.get(each)
+        return later !== undefined && (later.fate !== 'ok' || later.respondedAt >= dead.at)
+      })
+    return this.writesOf(key).some(
+      (dead) =>
+        dead.covered.has(id) &&
+        this.mayBeDead(dead) &&
+        isFollowed(dead) &&
+        !ids.some((each) => dead.history.has(each)),
+    )
+  }
+
   /** Whether this write may be the reason that a value is absent. */
   mayBeDead(write: SimWritten): boolean {
     if (write.fate === 'refused') return false
