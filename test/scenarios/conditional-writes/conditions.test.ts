@@ -155,16 +155,15 @@ describe('touch', () => {
     expect(mustGet(world, 'k', { r: 3 }).object?.siblings[0]?.expires).toBe(0)
   })
 
-  it('is refused for an absent key, and for a key with siblings', () => {
+  it('is refused for an absent key, and changes the expiry of every sibling', () => {
     const world = startWorld({ seed: 72, nodes: 3 })
     expect(put(world, 'k', '', { change: 'touch', expires: 1 })).toMatchObject({ code: 'condition-failed' })
     expectNoTrace(world, 'k')
     mustPut(world, 'k', 'a', { w: 3 })
     mustPut(world, 'k', 'b', { w: 3 })
-    expect(put(world, 'k', '', { change: 'touch', expires: 1 })).toMatchObject({
-      code: 'too-many-siblings',
-      details: { siblings: 2, limit: 1 },
-    })
+    const expires = world.wall() + 10_000
+    mustPut(world, 'k', '', { change: 'touch', expires, w: 3 })
+    expect(mustGet(world, 'k', { r: 3 }).object?.siblings).toMatchObject([{ expires }, { expires }])
     expect(values(world, 'k', { r: 3 })).toEqual(['a', 'b'])
   })
 
