@@ -9,7 +9,7 @@ import type { Millis } from '../../base/units.js'
 import { ClientPut, type Put, type PutFailed } from '../../core/protocol/write.js'
 import type { Context } from '../../core/versions/object.js'
 import { contextOf } from '../../core/versions/read.js'
-import { now, wall } from '../../runtime/threads/clock.js'
+import { now } from '../../runtime/threads/clock.js'
 import { isSameVersion } from '../../transactions/exact-keys.js'
 import type { ContextToken, KeyInput } from '../api/api.js'
 import { traced } from '../cluster/diagnostics.js'
@@ -164,12 +164,10 @@ class UpdateBatch {
       return { update, outcome, version: input, isWrite: false }
     let put: Put
     try {
-      put = update.putOf(outcome.value)
+      put = update.putOf(outcome.value, outcome.inputExpiry)
     } catch (error) {
       return { update, outcome: { error }, version: input, isWrite: false }
     }
-    // The expiry to keep is the one that the previous update has set, if that has not passed.
-    if (put.keepExpiry && input.put !== undefined) put = withExpiryOf(put, input.put)
     const { context, fastest } = input
     return {
       update,
@@ -266,10 +264,4 @@ class UpdateBatch {
 
 function versionOf({ object, fastest }: FoundObject): Version {
   return { object, put: undefined, context: object && contextOf(object), fastest, isStored: true }
-}
-
-function withExpiryOf(put: Put, { keepExpiry, expires }: Put): Put {
-  if (keepExpiry) return put
-  const intent = { ...put, keepExpiry: false, expires: expires > wall() ? expires : 0 }
-  return new ClientPut(put, intent, put, put, put)
 }

@@ -3,6 +3,7 @@
 
 import type { Millis } from '../../base/units.js'
 import { seriesEntry } from './attempts.js'
+import { codecOf } from './mode.js'
 import type { Context, Sibling, StoredObject } from './object.js'
 import { timestampSeconds } from './timestamp.js'
 import { join } from './vector.js'
@@ -15,7 +16,11 @@ export function liveSiblings(object: StoredObject, wall: Millis): readonly Sibli
   return siblings
 }
 
-function isLive(sibling: Sibling, wall: Millis): boolean {
+export function hasDeadSibling(object: StoredObject, wall: Millis): boolean {
+  return liveSiblings(object, wall).length < object.siblings.length
+}
+
+export function isLive(sibling: Sibling, wall: Millis): boolean {
   return !sibling.deleted && (sibling.expires === 0 || sibling.expires > wall)
 }
 
@@ -33,8 +38,9 @@ export function contextOf(object: StoredObject): Context {
   return { clock, stamp: latest }
 }
 
-/** Returns when the first live value expires, or 0 if none does. */
-export function earliestExpiry(object: StoredObject, wall: Millis): Millis {
+/** Returns a key's expiry, which is when its first live value expires, or 0 if none does. */
+export function earliestExpiry(object: StoredObject | undefined, wall: Millis): Millis {
+  if (object === undefined) return 0
   let earliest = 0
   for (const { expires } of liveSiblings(object, wall)) {
     if (expires !== 0 && (earliest === 0 || expires < earliest)) earliest = expires
@@ -54,6 +60,11 @@ export function sameObject(a: StoredObject | undefined, b: StoredObject | undefi
     }
   }
   return a.siblings.every((sibling, i) => sameSibling(sibling, b.siblings[i] as Sibling))
+}
+
+/** Whether two siblings have the same bytes and codec, so that readers cannot distinguish their values. */
+export function sameValue(a: Sibling, b: Sibling): boolean {
+  return codecOf(a.encoding) === codecOf(b.encoding) && Buffer.compare(a.value, b.value) === 0
 }
 
 function sameSibling(a: Sibling, b: Sibling): boolean {
