@@ -18,6 +18,8 @@ export const limits = {
    * exceed the limit.
    */
   siblingsMax: 100,
+  /** The keys per node for which watchers are notified when one of several siblings expires. */
+  siblingExpiriesMax: 65_536,
   /** Maximum size of an encoded context. */
   contextBytesMax: 4 * KiB,
   /**

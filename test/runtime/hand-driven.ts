@@ -191,7 +191,7 @@ export function handDriven(
     storage,
     corruptionFound: () => {},
     generations: new Generations(createGenerations()),
-    homes: { keeps: () => false },
+    homes: { has: () => false, keeps: () => false },
     keepers: { hasHintsBeside: () => false },
     logShifts: { shiftOrigin: Number.POSITIVE_INFINITY, isRecovering: () => false },
     latestStamp: () => 0,

@@ -128,8 +128,7 @@ function tryNext(state: GatewayState, put: CoordinatedPut, turn: GatewayTurn): v
  * millisecond or before the clock moved backwards. Neither a coordinator that has missed such a write nor a
  * late attempt (vnode/earlier-attempts.ts) could establish that order.
  */
-function nextPutTimestamp(state: GatewayState, { conflicts, context }: Put, turn: GatewayTurn): Timestamp {
-  if (conflicts === 'siblings') return 0
+function nextPutTimestamp(state: GatewayState, { context }: Put, turn: GatewayTurn): Timestamp {
   const floor = Math.max(state.lastStamp, Math.ceil(turn.latestStamp()))
   state.lastStamp = nextWriteTimestamp(undefined, context, floor, turn.wall)
   return state.lastStamp
@@ -340,7 +339,7 @@ export function putResponse(
   if (canAvoidOneReplica(put.envelope.message)) state.coordinators.noteWait(turn.now - sentAt)
   if (put.attempt !== 0) state.putSeries.acknowledged(put.envelope.message.hash, put.attempt)
   // Later puts from this gateway must get greater timestamps.
-  if (put.stamp !== 0) state.lastStamp = Math.max(state.lastStamp, message.context.stamp)
+  state.lastStamp = Math.max(state.lastStamp, message.context.stamp)
   noteUnseen(state, put.envelope.message, envelope.from.node, turn)
   // The coordinator's `existed` ignores a version that this same put stored earlier.
   const existed = message.existed || put.direct?.existed === true

@@ -15,11 +15,11 @@ import { latestTimestamp } from '../../core/versions/encoded-object.js'
 import { isLocked } from '../../core/versions/lock-version.js'
 import { latestOf } from '../../core/versions/merge.js'
 import { codecOf, withMode } from '../../core/versions/mode.js'
-import type { StoredObject } from '../../core/versions/object.js'
+import type { Context, StoredObject } from '../../core/versions/object.js'
 import { encodeObject } from '../../core/versions/object-codec.js'
 import { contextOf, liveSiblings } from '../../core/versions/read.js'
 import { timestampSeconds } from '../../core/versions/timestamp.js'
-import { seen } from '../../core/versions/vector.js'
+import { coversEntry, seen } from '../../core/versions/vector.js'
 import { nextWriteTimestamp } from '../../core/versions/write.js'
 import type { VnodeTurn } from '../actor.js'
 import { unreadable } from '../storage.js'
@@ -92,14 +92,12 @@ export function unmetCondition(
   wall: Millis,
 ): PutFailed | undefined {
   const { condition, change } = message
-  if (condition === 'unchanged' && !isUnchanged(message, local))
+  if (condition === 'unchanged' && !isUnchanged(message, local, wall))
     return failed('condition-failed', { changed: true })
   const live = local === undefined ? [] : liveSiblings(local, wall)
   if (condition === 'absent' && live.length > 0) return failed('condition-failed', { exists: true })
   const mustExist = condition === 'present' || change === 'touch'
   if (mustExist && live.length === 0) return failed('condition-failed', { exists: false })
-  if (change === 'touch' && live.length > 1)
-    return failed('too-many-siblings', { siblings: live.length, limit: 1 })
   return undefined
 }
 
@@ -112,7 +110,10 @@ function isLockedOut(message: Put, local: StoredObject | undefined, turn: VnodeT
 }
 
 export function isBlockedByLock(message: Put, local: StoredObject | undefined): boolean {
-  return isLocked(local) && (message.condition !== 'unchanged' || !isUnchanged(message, local))
+  return (
+    isLocked(local) &&
+    (message.condition !== 'unchanged' || !namesLatest(message.context, local as StoredObject))
+  )
 }
 
 /**
@@ -129,15 +130,23 @@ function isVoid(message: Put, turn: VnodeTurn): boolean {
  * Whether the stored version is the one that the context refers to. A version that has since been purged or
  * lost also counts as a change.
  */
-function isUnchanged({ context, conflicts }: Put, local: StoredObject | undefined): boolean {
+function isUnchanged({ context, conflicts }: Put, local: StoredObject | undefined, wall: Millis): boolean {
   if (local === undefined || context === undefined) return local === context
-  if (conflicts === 'last-write-wins') {
-    // Compare the dot, because a version's timestamp changes when it is rewritten.
-    const { actor, counter } = latestOf(local).dot
-    return context.clock.some((entry) => entry.actor === actor && entry.counter === counter)
-  }
-  if (contextOf(local).stamp !== context.stamp) return false
-  return local.siblings.every(({ dot }) => seen(context.clock, dot))
+  if (conflicts === 'last-write-wins') return namesLatest(context, local)
+  const { dot, stamp } = latestOf(local)
+  if (stamp !== context.stamp || !seen(context.clock, dot)) return false
+  // A reader's context covers the dead siblings of its time, so any other one may have replaced a value that
+  // was read. A writer that left siblings unread has a context for its own line, and knows only its own
+  // value.
+  const isOfWholeObject = coversEntry(context.clock, { actor: dot.actor, counter: dot.counter, time: 0 })
+  const relevant = isOfWholeObject ? local.siblings : liveSiblings(local, wall)
+  return relevant.every((sibling) => seen(context.clock, sibling.dot))
+}
+
+/** Compares the dot of a last-write-wins version, because its timestamp changes when it is rewritten. */
+function namesLatest(context: Context | undefined, local: StoredObject): boolean {
+  const { actor, counter } = latestOf(local).dot
+  return context?.clock.some((entry) => entry.actor === actor && entry.counter === counter) === true
 }
 
 /**

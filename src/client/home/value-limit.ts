@@ -1,12 +1,11 @@
 // Limits the size of values, which in a replicated bucket must also fit into one entry of the home.
 
 import { limits } from '../../base/limits.js'
+import { siblingsWithRoom } from '../../core/versions/dead-siblings.js'
 import type { ClusterCore } from '../cluster/core.js'
 
 /** The size of an object in the home apart from its key and value: the clock, dots and timestamps. */
 const headBytesMax = 4 * 1024
-/** The number of siblings to leave room for, because all values of a key are stored in one entry. */
-const siblingsWithRoom = 4
 
 /** Returns the size of the largest value that a bucket accepts. */
 export function valueBytesMaxOf(core: ClusterCore, bucket: string): number {

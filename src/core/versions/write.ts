@@ -1,5 +1,5 @@
 // Creates the new version for a put (Dynamo 4.3 and 4.4), which replaces exactly the versions that its writer
-// had seen.
+// had seen, and the dead siblings that its coordinator discards (dead-siblings.ts).
 //
 // Invariants: the new clock covers every sibling and has an entry for each of their actors. It has at most
 // `entriesMax` coordinator entries and as many series entries (attempts.ts), unless the siblings or recent
@@ -9,13 +9,13 @@ import { limits } from '../../base/limits.js'
 import type { Millis } from '../../base/units.js'
 import { byDot, latestOf } from './merge.js'
 import type { Conflicts, Context, Dot, Sibling, StoredObject, Timestamp, VersionVector } from './object.js'
+import { contextOf } from './read.js'
 import { nextTimestamp } from './timestamp.js'
 import { advance, coversEntry, join, prune, pruneEachKind, seen } from './vector.js'
 
 /**
- * Returns the object after a put. Siblings that `context` has not seen are kept, and without a context all
- * are kept. `local` must hold all earlier writes to this key by the dot's actor, because the new clock covers
- * them.
+ * Returns the object after a put. Siblings that `context` has not seen are kept, unless they are `discarded`.
+ * `local` must hold all earlier writes to this key by the dot's actor, because the new clock covers them.
  */
 export function write(
   local: StoredObject | undefined,
@@ -24,6 +24,7 @@ export function write(
   conflicts: Conflicts,
   timeSeconds: number,
   entriesMax: number = limits.clockEntriesMax,
+  discarded?: readonly Sibling[],
 ): StoredObject {
   const { actor, counter } = sibling.dot
   if (conflicts === 'last-write-wins') {
@@ -31,11 +32,16 @@ export function write(
   }
   // A CRDT value never has siblings, so it is always replaced.
   const siblings = (local?.siblings ?? []).filter(
-    (present) => present.type === undefined && (context === undefined || !seen(context.clock, present.dot)),
+    (present) =>
+      present.type === undefined &&
+      (context === undefined || !seen(context.clock, present.dot)) &&
+      !discarded?.includes(present),
   )
   siblings.push(sibling)
   siblings.sort(byDot)
-  const known = join(local?.clock ?? [], context?.clock ?? [])
+  let known = join(local?.clock ?? [], context?.clock ?? [])
+  // No later reader sees a discarded sibling, so this write must cover its retries.
+  if (discarded !== undefined) known = contextOf({ clock: known, siblings: discarded }).clock
   const clock = advance(known, sibling.dot, timeSeconds)
   return { clock: prunedClock(clock, local, context, siblings, timeSeconds, entriesMax), siblings }
 }
