@@ -40,17 +40,21 @@ export function startHeartbeat(
  * 'stalled' if its thread has stopped while storing, and to 'stuck' if its write is waiting for `node`.
  */
 export async function outwaitLease(
-  { leases, breaker }: CacheTables,
+  tables: CacheTables,
   lease: Lease,
   node: NodeId,
   signal: AbortSignal,
   isNeeded: () => boolean,
 ): Promise<LeaseEnd> {
   signal.throwIfAborted()
+  const { leases, breaker } = tables
   const wait = new AbortController()
   const check = async () => {
     // A running loader may outlast the outage. A socket client cannot tell whether it is still running.
-    const isStuck = breaker.isOpen(node) && (!(leases instanceof Leases) || leases.isStoring(lease))
+    const isStuck =
+      leases instanceof Leases
+        ? leases.isStoring(lease) && (breaker.isOpen(node) || tables.isSlow(node))
+        : breaker.isOpen(node)
     if (isStuck) wait.abort('stuck')
     else if (isNeeded() && (await leases.revokeIfStalled(lease))) wait.abort('stalled')
   }
