@@ -242,7 +242,7 @@ export class HolderRelay {
         return
       case 'relay-invalidate': {
         const { slots, how, wall, isKey } = message
-        if (isKey) for (const slot of slots) this.invalidations.raiseKey(slot, wall)
+        if (isKey) for (const slot of slots) this.invalidations.raiseKey(slot, wall, how)
         else this.invalidations.raise(slots, how, wall)
         return
       }

@@ -41,8 +41,8 @@ export class RelayedInvalidations extends Invalidations {
     return this.last
   }
 
-  override raiseKey(slot: number, wall: Millis): void {
-    this.post({ type: 'relay-invalidate', slots: [slot], how: 'gone', wall, isKey: true })
+  override raiseKey(slot: number, wall: Millis, how: How = 'gone'): void {
+    this.post({ type: 'relay-invalidate', slots: [slot], how, wall, isKey: true })
   }
 }
 

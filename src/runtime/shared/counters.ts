@@ -151,6 +151,7 @@ export const fieldsOf = {
     'loadMs',
     'loadTimeouts',
     'skippedRequests',
+    'droppedFills',
   ],
   /**
    * Transactions by outcome, their total time, the attempts that met a conflict, and the transactions of
@@ -181,7 +182,7 @@ export interface Group {
   readonly values: readonly number[]
 }
 
-const fieldsMax = 9
+const fieldsMax = 10
 const groupNameBytesMax = 64
 /** The most groups per thread. Further names of a kind share the group with the empty name. */
 const groupsMax = 64

@@ -201,10 +201,11 @@ export class Invalidations {
     }
   }
 
-  /** Invalidates a key's slot (`keySlot`). */
-  raiseKey(slot: number, wall: Millis): void {
-    this.raise([slot], 'gone', wall)
+  /** Invalidates a key's slot (`keySlot`). client/cache/key-fences.ts explains `how`. */
+  raiseKey(slot: number, wall: Millis, how: How = 'gone'): void {
+    // The flag comes first, or a thread could decode the entry again after the change, and keep it.
     Atomics.store(this.integers, keysRaisedAt, 1n)
+    this.raise([slot], how, wall)
   }
 
   /** If false, no key slot was ever raised, so none needs to be checked. */
