@@ -148,16 +148,19 @@ export async function derivedRows() {
   const prefix = bucketPrefix('orders')
   const account = { objects: 9, keys: 8, expires: 7, expirySum: 6, high: 5, low: 4, knownUntil: time }
   const accounts = { asOf: time - 1, buckets: [{ prefix, byPartition: [undefined, account] }] }
-  const { CacheUsage } = await load('runtime/cache-disk/cache-usage')
-  const usage = new CacheUsage()
-  usage.of('@cache:pages').stored.add(2048 * time, 70_000)
+  const { RowSizes } = await load('runtime/cache-disk/row-sizes')
+  const { rollbackRow } = await load('runtime/cache-disk/rollback-row')
+  const { cacheSizesRow } = await load('storage/meta')
+  const sizes = new RowSizes(16)
+  sizes.change(3, key, undefined, { high: 5, low: 4, entry: { stamp: 2048 * time, bytes: 70_000 } })
   const changes = new trees.LeafChanges()
   changes.add(300, 2, 3, 4)
   const pair = (row, value) => `${hex(row)} ${hex(value)}`
   const write = ({ row, value }) => pair(row, value)
   return {
     accounts: pair(keyStatsRow, encodeKeyStats({ incarnation: 11, sequence: 12 }, 16, accounts, time)),
-    'sizes of caches': write(usage.save(12)[0]),
+    'sizes of caches': write(rollbackRow([{ bucket: '@cache:pages', rows: sizes }], 12)),
+    'row sizes of a cache': pair(cacheSizesRow('@cache:pages'), sizes.encode()),
     totals: pair(derived.totalsRow(300, prefix), encodeTotals({ ...account, allHigh: 3, allLow: 2 })),
     expiry: pair(derived.expiryRow(300, time, key), derived.encodeSize(70_000)),
     'recent keys': pair(derived.recentRow(300), derived.encodeKeys([{ key, hash }])),

@@ -13,6 +13,7 @@ import { assert } from '../base/assert.js'
 import type { Millis } from '../base/units.js'
 import type { Envelope } from '../core/protocol/envelope.js'
 import { isRead } from '../core/protocol/write.js'
+import type { FirstWrites } from './cache-disk/first-writes.js'
 import type { Journal } from './commit/journal.js'
 import { Inbox } from './inbox.js'
 import type { NodeObjects } from './node-objects.js'
@@ -39,16 +40,19 @@ export class Backpressure {
     private readonly journal: Journal,
     /** Called repeatedly while writes have to wait for a disk that hangs. */
     private readonly reportHang: () => void,
+    /** The writes that wait for room in a cache's disk budget, before they ask for room in memory. */
+    private readonly firstWrites?: FirstWrites,
   ) {}
 
   get messages(): number {
-    return this.waiting.length
+    return this.waiting.length + (this.firstWrites?.messages ?? 0)
   }
 
   /** Keeps the envelope and returns true if it is a write that must wait. */
   holds(envelope: Envelope): boolean {
-    if ((this.waiting.length === 0 && !this.mustWait) || envelope === this.released) return false
-    return this.hold(envelope)
+    if (envelope === this.released) return false
+    if (this.firstWrites?.holds(envelope)) return true
+    return (this.waiting.length > 0 || this.mustWait) && this.hold(envelope)
   }
 
   /** Called for each message that starts to wait for its row. */
@@ -97,6 +101,7 @@ export class Backpressure {
 
   /** Passes on the writes for which there is room now, and those that can wait no longer. */
   release(dispatch: (envelope: Envelope) => void): void {
+    this.firstWrites?.release(dispatch)
     while (this.waiting.length > 0 && !this.mustWait) this.pass(this.waiting.take(1)[0] as Envelope, dispatch)
     if (this.mustWait && this.clock.now >= this.sweepDue) this.sweep(dispatch)
     assert(this.waiting.length > 0 || this.bytes === 0, 'only waiting writes are counted')

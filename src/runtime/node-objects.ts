@@ -29,7 +29,7 @@ import {
 import { mergedMarginBytes } from '../storage/buffer/layout.js'
 import type { VolatileKeys } from './background/volatile-keys.js'
 import type { CacheDisk } from './cache-disk/cache-disk.js'
-import { isCacheEntry } from './cache-disk/cache-usage.js'
+import { isCacheEntry } from './cache-disk/cache-entry.js'
 import type { Journal } from './commit/journal.js'
 import type { LoggedCopies } from './commit/logged-copies.js'
 import type { DerivedData } from './derived/derived-data.js'

@@ -21,7 +21,6 @@ import { replicaSum, Walks } from './background/walks.js'
 import { Warming } from './background/warming.js'
 import { Backpressure } from './backpressure.js'
 import { CacheDisk, type CacheDiskParts } from './cache-disk/cache-disk.js'
-import { CacheUsage } from './cache-disk/cache-usage.js'
 import type { ClusterView } from './cluster-view.js'
 import { Journal } from './commit/journal.js'
 import { LoggedCopies } from './commit/logged-copies.js'
@@ -102,8 +101,12 @@ export function openStorageEngine(ports: StoragePorts, storage: NodeStorage, nod
     hintPages: new HintPages(ports, storage, { ...parts, volatileKeys: walks.volatileKeys }),
     prefetch: new TurnPrefetch(storage),
     reads: new PendingReads(ports, storage, parts.isDeleted, parts.storedKeys),
-    backpressure: new Backpressure(router.clock, objects, journal, () =>
-      router.release(diskHung(ports.thread)),
+    backpressure: new Backpressure(
+      router.clock,
+      objects,
+      journal,
+      () => router.release(diskHung(ports.thread)),
+      parts.cacheDisk?.firstWrites,
     ),
   }
 }
@@ -129,7 +132,7 @@ function openWritePath(ports: StoragePorts, storage: NodeStorage, node: EngineCo
     followers: () => followers,
     lastRows: (sequence) => [
       ...keyStats.rowsAtEnd({ incarnation, sequence }, walks.volatileKeys),
-      ...(cacheDisk?.lastRows(sequence) ?? []),
+      ...storage.derived.caches.lastRows(sequence),
     ],
   })
   const saved = storage.keyStats ?? storage.rowStats
@@ -149,8 +152,7 @@ function openWritePath(ports: StoragePorts, storage: NodeStorage, node: EngineCo
   const storedKeys = new StoredKeys(ports, storage, journal, hashOf)
   const indexBuilder = new IndexBuilder(ports, storage, { indexes, journal, admission, hashOf })
   const followers = [storedKeys, indexBuilder]
-  const cacheUsage = ports.cacheDisk && new CacheUsage()
-  const derived = new DerivedData(storage, keyStats, indexes, cacheUsage)
+  const derived = new DerivedData(storage, keyStats, indexes)
   const logged = new LoggedCopies(store, journal, (key) => objectRow(trees.partitionOf(hashOf(key)), key))
   const { volatileKeys } = walks
   const objects = new NodeObjects(
@@ -163,8 +165,7 @@ function openWritePath(ports: StoragePorts, storage: NodeStorage, node: EngineCo
     logged,
     changes,
   )
-  const cacheParts = cacheUsage && { usage: cacheUsage, journal, admission, keyStats }
-  const cacheDisk = openCacheDisk(ports, storage, node, objects, cacheParts)
+  const cacheDisk = openCacheDisk(ports, storage, node, objects, { journal, admission, hashOf })
   const helpers = { hashOf, deliver, isDeleted: (key: Key) => journal.isDeleted(key) }
   return {
     ...helpers,
@@ -186,17 +187,18 @@ function openWritePath(ports: StoragePorts, storage: NodeStorage, node: EngineCo
 function openCacheDisk(
   ports: StoragePorts,
   storage: NodeStorage,
-  { cluster, isCatchingUp }: EngineContext,
+  { router, cluster, isCatchingUp }: EngineContext,
   objects: NodeObjects,
-  parts: Pick<CacheDiskParts, 'usage' | 'journal' | 'admission' | 'keyStats'> | undefined,
+  parts: Pick<CacheDiskParts, 'journal' | 'admission' | 'hashOf'>,
 ): CacheDisk | undefined {
-  if (ports.cacheDisk === undefined || parts === undefined) return undefined
+  if (ports.cacheDisk === undefined) return undefined
   const cacheDisk = new CacheDisk(ports, ports.cacheDisk, storage, {
     ...parts,
+    clock: router.clock,
     ring: () => cluster.knownRing,
     isCatchingUp,
     evict: (partition, key, row, isLive) =>
-      objects.evictFromStore(partition, key, hashInRing(cluster.knownRing, key), row, isLive),
+      objects.evictFromStore(partition, key, parts.hashOf(key), row, isLive),
   })
   objects.cacheDisk = cacheDisk
   return cacheDisk

@@ -48,8 +48,13 @@ export const membershipRow: RowKey = 'm:membership'
 /** The estimated bytes of deleted rows in RocksDB's tables, in decimal. Earlier releases ignore it. */
 export const garbageRow: RowKey = 'm:garbage'
 
-/** The sizes of the kept caches (runtime/cache-disk/cache-usage.ts). Earlier releases ignore it. */
+/** The sizes of all kept caches, which only release 0.6.0 reads (runtime/cache-disk/rollback-row.ts). */
 export const cacheUsageRow: RowKey = 'm:caches'
+
+/** The sizes of a kept cache's rows (runtime/cache-disk/row-sizes.ts). Earlier releases ignore it. */
+export function cacheSizesRow(bucket: string): RowKey {
+  return `m:sizes:${bucket}`
+}
 
 /** Format 1 differs only in `isClockOnly`, and can still be read. */
 const format = 2

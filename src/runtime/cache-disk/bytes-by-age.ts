@@ -6,14 +6,14 @@
 import type { Timestamp } from '../../core/versions/object.js'
 import { clockTimestamp } from '../../core/versions/timestamp.js'
 
-const binsMax = 1024
+const binsMax = 512
 
-/** The first timestamp of a bin, and its bytes. */
-export type Bin = readonly [from: Timestamp, bytes: number]
+/** A saved bin: its distance from the previous one, in widths, and its bytes. */
+type Bin = readonly [distance: number, bytes: number]
 
 export class BytesByAge {
   total = 0
-  private width: Timestamp = clockTimestamp(1)
+  width: Timestamp = clockTimestamp(1)
   private bytesByStart = new Map<Timestamp, number>()
 
   /** A negative size removes bytes. */
@@ -32,7 +32,7 @@ export class BytesByAge {
 
   private widenTo(width: Timestamp): void {
     const narrow = this.bytesByStart
-    this.width = Math.max(this.width, width)
+    this.width = width
     this.bytesByStart = new Map()
     for (const [from, bytes] of narrow) this.addToBin(from, bytes)
   }
@@ -40,21 +40,36 @@ export class BytesByAge {
   /** Returns a timestamp before which at least this many bytes were written, and at most one bin more. */
   cutoff(bytes: number): Timestamp {
     let left = bytes
-    for (const [from, size] of [...this.bytesByStart].sort(([a], [b]) => a - b)) {
+    for (const [from, size] of this.bins().sort(([a], [b]) => a - b)) {
       left -= size
       if (left <= 0) return from + this.width
     }
     return Number.POSITIVE_INFINITY
   }
 
+  bins(): [from: Timestamp, bytes: number][] {
+    return [...this.bytesByStart]
+  }
+
   save(): SavedBytes {
-    return { width: this.width, bins: [...this.bytesByStart] }
+    const { width } = this
+    const bins: Bin[] = []
+    let previous = 0
+    for (const [from, bytes] of this.bytesByStart) {
+      bins.push([(from - previous) / width, bytes])
+      previous = from
+    }
+    return { width, bins }
   }
 
   /** Adds the bytes of a saved histogram. */
   restore({ width, bins }: SavedBytes): void {
-    this.widenTo(width)
-    for (const [from, bytes] of bins) this.add(from, bytes)
+    if (width > this.width) this.widenTo(width)
+    let from = 0
+    for (const [distance, bytes] of bins) {
+      from += distance * width
+      this.add(from, bytes)
+    }
   }
 }
 

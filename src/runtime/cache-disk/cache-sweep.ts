@@ -1,10 +1,11 @@
-// One pass over the rows of kept caches, a page at a time, to count them or to evict the oldest.
+// One pass over the rows of a kept cache, a page at a time, to count them or to evict the oldest.
 //
-// Invariant: the pass visits a key only if it has not changed since the pass started, so each row that it
-// presents is the key's current object.
+// Invariant: the pass skips every key that is reported to `noteChange`. If all changes are reported, each row
+// that it presents is therefore the key's current object.
 
+import { bucketOf } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
-import type { Key, Partition } from '../../base/units.js'
+import type { Key, Millis, Partition } from '../../base/units.js'
 import { keyOfRow, objectRow } from '../../storage/row-keys.js'
 import type { Row } from '../../storage/store.js'
 import type { Admission } from '../background/admission.js'
@@ -13,28 +14,47 @@ import type { Journal } from '../commit/journal.js'
 import type { NodeStorage, StoragePorts } from '../ports.js'
 
 const pageRowsMax = 256
+/** Most of the time of a small page is spent waiting for the store's threads. */
+const urgentReadsMax = 16
 
 export interface SweepPlan {
-  /** The pass covers the keys between these two. */
-  readonly after: string
-  readonly before: string
+  readonly bucket: string
+  /** The partitions to read, in this order. */
+  readonly partitions: readonly Partition[]
+  /** An urgent pass reads several partitions at once, and needs no admission. */
+  isUrgent(): boolean
   /** If it is given, each page waits for a slice. */
   readonly admission?: Admission
   visit(partition: Partition, key: Key, object: Uint8Array): void
+  endPartition?(): void
   /** `isComplete` is false if rows could not be read. */
   ended(isComplete: boolean): void
 }
 
+/** The position in one partition. */
+interface Cursor {
+  readonly partition: Partition
+  /** Undefined if the partition has no rows of the cache. */
+  readonly scan: RowScan | undefined
+  /** Undefined while the page is being read. */
+  page: readonly Row[] | undefined
+}
+
 export class CacheSweep {
-  private readonly scan: RowScan
-  private partition: Partition = 0
-  /** The last key that was visited in the current partition. */
-  private position = ''
-  /** The keys ahead of the position that have changed. */
-  private readonly changed = new Map<Partition, Set<Key>>()
-  private page: readonly Row[] | undefined
-  /** True while waiting for the flush, a slice or the store. */
-  private isWaiting = true
+  /** The partitions that are being read. Only the pages of the first are visited. */
+  private readonly cursors: Cursor[] = []
+  /** The index in the plan of the next partition to open. */
+  private next = 0
+  /** Scans are reused, because they have learned how many rows fill a page. */
+  private readonly idleScans: RowScan[] = []
+  private busyScans = 0
+  /** How many scans an urgent pass may use. Large rows allow fewer, to bound the memory of the pages. */
+  private scansMax = 1
+  /** The keys that have changed, in each partition that the pass has yet to finish. */
+  private readonly changed: Map<Partition, Set<Key>>
+  /** The pass needs a flush that starts at this time or later. */
+  private readonly flushAt: Millis
+  private isFlushed = false
   private isComplete = true
 
   constructor(
@@ -43,73 +63,92 @@ export class CacheSweep {
     private readonly journal: Journal,
     private readonly plan: SweepPlan,
   ) {
-    this.scan = new RowScan(storage.store, limits.walkBytesMax)
+    this.changed = new Map(plan.partitions.map((partition) => [partition, new Set()]))
+    const flushed = () => {
+      this.isFlushed = true
+      ports.wake()
+    }
     // The clock counts whole milliseconds, and the objects of the current one need their rows too.
-    journal.barrier(ports.now() + 1, () => this.resume(), true)
+    this.flushAt = ports.now() + 1
+    journal.barrier(this.flushAt, flushed, true)
   }
 
-  private resume(): void {
-    this.isWaiting = false
-    this.ports.wake()
+  noteChange(partition: Partition, key: Key): void {
+    this.changed.get(partition)?.add(key)
   }
 
-  /** Records a change. Returns whether the key's previous object was visited, or written during the pass. */
-  noteChange(partition: Partition, key: Key): boolean {
-    if (partition < this.partition || (partition === this.partition && key <= this.position)) return true
-    const keys = this.changed.get(partition) ?? new Set()
-    if (keys.has(key)) return true
-    this.changed.set(partition, keys.add(key))
-    return false
+  /** `now` is the time of the last turn. With nothing to flush, the journal asks for no turn itself. */
+  nextDue(now: Millis): Millis | undefined {
+    if (this.mayStep) return 0
+    return now < this.flushAt ? this.flushAt : undefined
   }
 
-  get mayStep(): boolean {
-    return !this.isWaiting && !this.journal.hasDeletionBacklog
+  private get mayStep(): boolean {
+    const [first] = this.cursors
+    return (
+      this.isFlushed && (first === undefined || first.page !== undefined) && !this.journal.hasDeletionBacklog
+    )
   }
 
-  /** Visits the page that has arrived, and asks for the next one. */
+  /** Visits the pages that have arrived, and asks for the next ones. */
   step(): void {
     if (!this.mayStep) return
-    if (this.page !== undefined) this.visit(this.page)
-    this.page = undefined
-    const { partitions } = this.storage.trees
-    while (this.partition < partitions && !this.mayHaveRows()) this.nextPartition()
-    if (this.partition === partitions) return this.plan.ended(this.isComplete)
-    this.isWaiting = true
-    const { admission } = this.plan
-    if (admission === undefined) this.read()
-    else admission.schedule(() => this.read())
+    const { cursors, plan } = this
+    while (cursors[0]?.page !== undefined && this.mayStep) this.visit(cursors[0], cursors[0].page)
+    const scansMax = plan.isUrgent() ? this.scansMax : 1
+    while (this.next < plan.partitions.length && this.busyScans < scansMax)
+      this.open(plan.partitions[this.next++] as Partition)
+    if (cursors.length === 0) plan.ended(this.isComplete)
   }
 
-  private mayHaveRows(): boolean {
+  private open(partition: Partition): void {
+    if (!this.mayHaveRows(partition)) return void this.cursors.push({ partition, scan: undefined, page: [] })
+    const scan = this.idleScans.pop() ?? new RowScan(this.storage.store, limits.walkBytesMax)
+    const cursor = { partition, scan, page: undefined }
+    this.busyScans++
+    this.cursors.push(cursor)
+    this.read(cursor, scan)
+  }
+
+  private mayHaveRows(partition: Partition): boolean {
     const { coverage, totals } = this.storage.derived
-    const { after, before } = this.plan
-    if (!coverage.hasPartition(this.partition)) return true
-    return [...totals.of(this.partition).keys()].some((prefix) => prefix > after && prefix < before)
+    if (!coverage.hasPartition(partition)) return true
+    return [...totals.of(partition).keys()].some((prefix) => bucketOf(prefix as Key) === this.plan.bucket)
   }
 
-  private read(): void {
-    const after = objectRow(this.partition, this.plan.after as Key)
-    const before = objectRow(this.partition, this.plan.before as Key)
-    this.scan.read({ after, before }, pageRowsMax, (error, rows) => {
-      this.isComplete &&= error === undefined
-      this.page = error === undefined ? rows : []
-      this.resume()
-    })
+  private read(cursor: Cursor, scan: RowScan): void {
+    const { bucket, admission } = this.plan
+    // A NUL or the mark of a generation follows the name, and both sort before '$'.
+    const after = objectRow(cursor.partition, bucket as Key)
+    const before = objectRow(cursor.partition, `${bucket}$` as Key)
+    const read = () =>
+      scan.read({ after, before }, pageRowsMax, (error, rows) => {
+        this.isComplete &&= error === undefined
+        cursor.page = error === undefined ? rows : []
+        this.ports.wake()
+      })
+    cursor.page = undefined
+    if (admission === undefined || this.plan.isUrgent()) read()
+    else admission.schedule(read)
   }
 
-  private visit(page: readonly Row[]): void {
-    const changed = this.changed.get(this.partition)
+  private visit(cursor: Cursor, page: readonly Row[]): void {
+    const { partition, scan } = cursor
+    const changed = this.changed.get(partition)
+    let largest = 0
     for (const { row, value } of page) {
       const key = keyOfRow(row)
-      this.position = key
-      if (changed?.has(key) !== true) this.plan.visit(this.partition, key, value)
+      largest = Math.max(largest, value.length)
+      if (changed?.has(key) !== true) this.plan.visit(partition, key, value)
     }
-    if (!this.scan.advance(page)) this.nextPartition()
-  }
-
-  private nextPartition(): void {
-    this.scan.reset()
-    this.changed.delete(this.partition++)
-    this.position = ''
+    if (scan !== undefined) {
+      this.scansMax = Math.min(urgentReadsMax, Math.ceil(limits.walkBytesMax / largest))
+      if (scan.advance(page)) return this.read(cursor, scan)
+      this.busyScans--
+      this.idleScans.push(scan)
+    }
+    this.cursors.shift()
+    this.changed.delete(partition)
+    this.plan.endPartition?.()
   }
 }

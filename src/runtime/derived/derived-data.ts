@@ -7,7 +7,6 @@
 import type { Key, Millis, Partition } from '../../base/units.js'
 import type { RowSignature } from '../../core/merkle/signature.js'
 import type { Located } from '../../core/versions/encoded-object.js'
-import type { CacheUsage } from '../cache-disk/cache-usage.js'
 import type { Indexes } from '../indexes/indexes.js'
 import type { KeyStats } from '../key-stats/key-stats.js'
 import type { NodeStorage } from '../ports.js'
@@ -17,7 +16,6 @@ export class DerivedData {
     private readonly storage: NodeStorage,
     private readonly keyStats: KeyStats,
     private readonly indexes: Indexes,
-    private readonly cacheUsage?: CacheUsage,
   ) {}
 
   /** Undefined means that there is no object. Returns the signature of `before`, until the next call. */
@@ -33,7 +31,7 @@ export class DerivedData {
     const stored = trees.update(hash, before, after, now)
     this.keyStats.update(partition, key, hash, before, after, stored, trees.signatureAfter)
     this.indexes.update(key, hash, before, after)
-    this.cacheUsage?.objectChanged(partition, key, before, after)
+    derived.caches.objectChanged(partition, key, hash, before, after)
     if (before !== undefined) {
       derived.replacing(key, hash, before)
       derived.shrunk.noteChange(key, hash, before, after)

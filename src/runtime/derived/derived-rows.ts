@@ -1,6 +1,6 @@
 // Maintains the data that a node derives from its object rows: the totals that it counts with after a crash,
-// the reaper's expiry index, and the recent keys for syncs. The turn reports which rows are about to be
-// replaced or deleted, and the journal asks for the derived rows of each batch.
+// the reaper's expiry index, the sizes of caches, and the recent keys for syncs. The turn reports which rows
+// are about to be replaced or deleted, and the journal asks for the derived rows of each batch.
 //
 // Invariant: for every partition that `coverage` includes, the totals and the expiry index describe exactly
 // the rows that the store holds after the last batch. The other partitions are recounted (row-census.ts).
@@ -13,6 +13,8 @@ import type { Timestamp } from '../../core/versions/object.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import type { HashedKey } from '../../storage/derived-rows.js'
 import type { Write } from '../../storage/store.js'
+import { CacheUsage } from '../cache-disk/cache-usage.js'
+import type { CacheRow } from '../cache-disk/row-sizes.js'
 import type { Flushed } from '../commit/trees.js'
 import { type Counted, Coverage } from '../key-stats/coverage.js'
 import { gone, never } from '../key-stats/partition-stats.js'
@@ -30,7 +32,7 @@ interface Lifetime {
   readonly diesAt: Millis
 }
 
-type OldRow = Lifetime & Signature
+type OldRow = Lifetime & CacheRow
 
 const immortal: Lifetime = { ends: never, diesAt: never }
 
@@ -50,6 +52,7 @@ export class DerivedRows {
   readonly expiries: ExpiryIndex
   readonly coverage = new Coverage()
   readonly shrunk: ShrunkRows
+  readonly caches: CacheUsage
   /** The earliest time of death of any object that this incarnation has written. */
   earliestWrittenDeath: Millis = never
   /** The number of durable tombstones and expiring values that this incarnation has written. */
@@ -63,11 +66,12 @@ export class DerivedRows {
   private deleted: (HashedKey & OldRow)[] = []
 
   constructor(
-    private readonly memory: Pick<ObjectBuffer, 'staleRow' | 'peek'>,
+    private readonly memory: Pick<ObjectBuffer, 'staleRow' | 'peek' | 'eachUnflushed'>,
     private readonly partitions: number,
   ) {
     this.expiries = new ExpiryIndex(partitions)
     this.shrunk = new ShrunkRows(memory)
+    this.caches = new CacheUsage(memory, partitions, this.totals, this.coverage)
   }
 
   private partitionOf(hash: number): Partition {
@@ -104,7 +108,7 @@ export class DerivedRows {
     const lifetime = this.replacedMortals.size === 0 ? undefined : this.replacedMortals.get(key)
     if (lifetime !== undefined) this.replacedMortals.delete(key)
     const { ends, diesAt } = lifetime ?? immortal
-    return { ends, diesAt, high, low }
+    return { ends, diesAt, high, low, entry: this.caches.takeReplaced(key) }
   }
 
   /** Marks a partition's derived rows as possibly wrong, so that the row census rebuilds them. */
@@ -113,9 +117,9 @@ export class DerivedRows {
     this.totals.discard(partition)
   }
 
-  /** True if the row census has produced rows that wait for a batch. */
+  /** True if the row census or the count of a cache has produced rows that wait for a batch. */
   get hasWrites(): boolean {
-    return this.totals.hasWrites || this.expiries.hasWrites
+    return this.totals.hasWrites || this.expiries.hasWrites || this.caches.unsaved.size > 0
   }
 
   /** Appends the derived rows of the batch that writes these objects. */
@@ -134,6 +138,7 @@ export class DerivedRows {
       this.recent.write(sequence, [...deleted, ...flushed], lacksSince() !== undefined, writes)
     }
     this.expiries.takeWrites(writes)
+    this.caches.takeWrites(writes)
     if (this.totals.hasWrites) this.totals.takeWrites(writes)
   }
 
@@ -141,6 +146,7 @@ export class DerivedRows {
     const partition = this.partitionOf(hash)
     const hadRow = old.high !== 0 || old.low !== 0
     if (hadRow && old.diesAt !== never) this.expiries.remove(partition, key, old.diesAt)
+    this.caches.rowChanged(partition, key, hash, hadRow ? old : undefined, value)
     const fresh = value && this.indexRow(key, hash, value)
     const { coverage, totals } = this
     if (!coverage.has(partition, key)) return coverage.note(partition, key, fresh)

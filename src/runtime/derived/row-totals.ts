@@ -36,6 +36,11 @@ export class RowTotals {
     return buckets
   }
 
+  /** The prefixes of the buckets that have rows in any partition. */
+  prefixes(): Set<string> {
+    return new Set([...this.partitions.values()].flatMap((buckets) => [...buckets.keys()]))
+  }
+
   matches(partition: Partition, root: Signature): boolean {
     let { high, low } = root
     for (const { allHigh, allLow } of this.of(partition).values()) {

@@ -4,11 +4,13 @@
 // Invariant: totals are used only if they match the stored hash trees. So it does not matter which release
 // wrote to the store last, or whether the store has lost rows.
 
+import { isBytes } from '../../base/bytes.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
 import { sign } from '../../core/merkle/signature.js'
 import { endOf } from '../../core/versions/lifetime.js'
 import { hasValidChecksum } from '../../core/versions/object-codec.js'
 import { recentBounds, totalsBounds } from '../../storage/derived-rows.js'
+import { cacheSizesRow } from '../../storage/meta.js'
 import type { Row, Store } from '../../storage/store.js'
 import type { Trees } from '../commit/trees.js'
 import type { DerivedRows } from '../derived/derived-rows.js'
@@ -20,10 +22,11 @@ export class DerivedRestore {
   /** The totals without the rows that objects in memory replace. */
   private readonly remaining = new RowTotals()
   private readonly corrupt = new Set<Partition>()
+  private readonly cacheSizes = new Map<string, Uint8Array>()
 
   constructor(readonly derived: DerivedRows) {}
 
-  /** Reads the totals and the recent keys. Rows that cannot be read count as missing. */
+  /** Reads the totals, the recent keys and the sizes of caches. Unreadable rows count as missing. */
   read(store: Store, done: () => void): void {
     const { totals, recent } = this.derived
     const takeTotals = (rows: readonly Row[]) => {
@@ -35,7 +38,20 @@ export class DerivedRestore {
     const takeKeys = (rows: readonly Row[]) => {
       for (const { row, value } of rows) recent.restore(row, value)
     }
-    walkAll(store, totalsBounds, takeTotals, () => walkAll(store, recentBounds, takeKeys, done))
+    const readKeys = () => walkAll(store, recentBounds, takeKeys, done)
+    walkAll(store, totalsBounds, takeTotals, () => this.readCacheSizes(store, readKeys))
+  }
+
+  private readCacheSizes(store: Store, done: () => void): void {
+    const buckets = this.derived.caches.bucketsWithRows()
+    if (buckets.length === 0) return done()
+    store.read(buckets.map(cacheSizesRow), (_error, rows) => {
+      buckets.forEach((bucket, at) => {
+        const row = rows[at]
+        if (isBytes(row)) this.cacheSizes.set(bucket, row)
+      })
+      done()
+    })
   }
 
   /** Records that an object in memory replaces this row. */
@@ -43,6 +59,7 @@ export class DerivedRestore {
     if (!hasValidChecksum(row, hash)) this.corrupt.add(partition)
     this.derived.noteReplacedRow(key, row)
     this.derived.shrunk.noteReplayed(key, hash, row)
+    this.derived.caches.noteReplayed(key, row)
     const counted = { ends: endOf(row, 0, row.length, gone) as Millis, high: 0, low: 0 }
     sign(row, hash, counted)
     this.remaining.change(-1, partition, key, counted, false)
@@ -68,6 +85,7 @@ export class DerivedRestore {
         bucket.objects += totals.objects
       }
     }
+    derived.caches.restore(this.cacheSizes)
     return { buckets: [...buckets.values()], unknown }
   }
 }

@@ -5,7 +5,7 @@
 
 /**
  * The steps, each of which ends with a yes or no.
- * - `sweep`: deletes the rows of cleared buckets. Are any dead objects overdue?
+ * - `sweep`: deletes the rows of cleared buckets and of caches over their budgets. Are dead objects overdue?
  * - `settle`: waits for hint deliveries and catch-up. Have they finished?
  * - `seal`: stops accepting copies for good, and flushes. Is the node still free of hints?
  * - `reap`: runs the reaper's final round. Did it finish?

@@ -104,7 +104,8 @@ export class NodeCleanup {
 
   private sweep(): Progress {
     const { engine, turn, actors } = this.parts
-    const { drops, rowCensus, warming } = engine
+    const { drops, rowCensus, warming, cacheDisk } = engine
+    cacheDisk?.prepareToClose()
     warming.isOver = true
     const reaps = turn.reapAfterMs > 0 && turn.uptimeMs < limits.shortRunMsMax
     const sweeps = drops.isPending(turn.now) && this.overdue.hasClearedObjects()
@@ -114,6 +115,7 @@ export class NodeCleanup {
       if (!hasTime) return false
       if ((sweeps && drops.isPending(turn.now)) || (reaps && rowCensus.isPending(turn.now)))
         return void this.runAtFullSpeed()
+      if (cacheDisk?.isPending) return undefined
       if (!reaps) return false
       if (!isSampling) {
         isSampling = true

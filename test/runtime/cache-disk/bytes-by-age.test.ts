@@ -13,14 +13,14 @@ test('a cutoff covers the wanted bytes and little more, also after removals and 
       const stamps = Array.from({ length: 4_000 }, (_, at) => 2 ** 51 + at * (2048 + gap))
       const saved = new BytesByAge()
       for (const stamp of stamps) saved.add(stamp, 1)
-      // Removals can precede the restore, because the saved row is read in the background.
+      // A restore adds to the bytes that the histogram already has.
       const restored = new BytesByAge()
       for (const stamp of stamps.splice(0, 1_000)) restored.add(stamp, -1)
       restored.restore(JSON.parse(JSON.stringify(saved.save())))
       const cutoff = restored.cutoff(wanted)
       const covered = stamps.filter((stamp) => stamp < cutoff).length
       expect(restored.total).toBe(3_000)
-      expect(saved.save().bins.length).toBeLessThanOrEqual(1_024)
+      expect(saved.save().bins.length).toBeLessThanOrEqual(512)
       expect(covered).toBeGreaterThanOrEqual(wanted)
       expect(covered).toBeLessThan(wanted + 20)
     },
