@@ -8,36 +8,12 @@ import { ChangeCoalescer } from '../../../dist/client/watch/coalescer.js'
 import { singleAddress } from '../../../dist/core/protocol/address.js'
 import { readChanges } from '../../../dist/core/protocol/changes-codec.js'
 import { keyOf, type SimWrite, simBucket } from '../../../dist/lab/sim/client.js'
-import { keyLedBy, mustPut, put, startWorld, valuesAtEach } from '../../lab/sim/helpers.js'
+import { countHedges, startWithDisks as start } from '../../lab/sim/hedging.js'
+import { keyLedBy, mustPut, put, valuesAtEach } from '../../lab/sim/helpers.js'
 import { seeds } from '../../support/runs.js'
 
 const pauseMs = 280
 const latest = { conflicts: 'last-write-wins' } as const
-
-/** `disk.syncMs` is the time of every fsync, and `disk.stalledUntil` holds the end of each node's stall. */
-function start(seed: number, operationMs = 0) {
-  const disk = { syncMs: 2, stalledUntil: [] as number[] }
-  const world = startWorld({
-    seed,
-    nodes: 3,
-    operationMs,
-    network: { delayMsMin: 0.1, delayMsMax: 0.5 },
-    wrapStore: (node, store) => ({
-      commit(writes, level, done) {
-        const delay = Math.max(
-          level === 'disk' ? disk.syncMs : 0,
-          (disk.stalledUntil[node] ?? 0) - world.now(),
-        )
-        store.commit(writes, level, (error) => world.schedule(delay, () => done(error)))
-      },
-      read: store.read.bind(store),
-      walk: store.walk.bind(store),
-      deleteRange: store.deleteRange.bind(store),
-      close: store.close.bind(store),
-    }),
-  })
-  return { world, disk }
-}
 
 /** Returns the number of events for each key, as the client's coalescer emits them. */
 function watch(world) {
@@ -103,20 +79,6 @@ function startWriters(world, count: number, options: SimWrite) {
   return stop
 }
 
-/** Counts the retried attempts, and the copies that a node is sent a second time. */
-function countHedges(world) {
-  const hedges = { count: 0 }
-  const seen = new Set()
-  world.watch = ({ message, from, to, request }) => {
-    if (message.type === 'put' && message.attempt?.number % 8 > 0) hedges.count++
-    if (message.type !== 'replicate' || request === 0) return
-    const name = `${from.node} ${from.kind} ${to.partition} ${to.node} ${request}`
-    if (seen.has(name)) hedges.count++
-    seen.add(name)
-  }
-  return hedges
-}
-
 const kinds = [
   ['siblings', {}],
   ['siblings and dw = 2', { dw: 2 }],
@@ -140,7 +102,10 @@ describe.each(kinds)('writes with %s', (_name, options) => {
     }
     const writes = stop()
     expect(hedges.count).toBeGreaterThan(0)
-    expect(writes.filter(({ response, ms }) => response.type !== 'put-answered' || ms > 150)).toEqual([])
+    // A delete that needs a coordinator waits for it, so that only one delete of a value reports `existed`.
+    const isDirect = options.conflicts === latest.conflicts && options.pw === undefined
+    const isSlow = ({ step, ms }) => ms > (step === 2 && !isDirect ? pauseMs + 20 : 150)
+    expect(writes.filter((each) => each.response.type !== 'put-answered' || isSlow(each))).toEqual([])
     expect(writes.filter(({ step, response }) => response.existed !== (step === 1 || step === 2))).toEqual([])
     for (const key of new Set(writes.map((each) => each.key))) {
       expect(valuesAtEach(world, key), key).toEqual(Array(3).fill(['recreated']))
