@@ -23,6 +23,7 @@ const kinds = {
   'last-write-wins': { bucket: latest, write: put },
   'last-write-wins, dw 2': { bucket: { ...latest, dw: 2 }, write: put },
   delete: { write: (bucket, key) => bucket.delete(key) },
+  'put, then delete': { write: (bucket, key) => put(bucket, key).then(() => bucket.delete(key)) },
   'server routing': { cluster: { routing: 'server' }, write: put },
   conditional: { write: (bucket, key) => bucket.put(key, 1, { condition: 'absent' }) },
   exact: { bucket: { exact: true }, write: put },

@@ -232,6 +232,16 @@ const repair: readonly Metric[] = [
     ({ status }) => status.readRepairs,
   ),
   single(
+    'ringspun_hedges_total',
+    'Puts that asked a second coordinator or log, because the first had stalled.',
+    ({ counters }) => counters.total('putsHedged'),
+  ),
+  single(
+    'ringspun_hedges_denied_total',
+    'Puts that waited for a stalled node, because too many puts had been hedged.',
+    ({ counters }) => counters.total('hedgesDenied'),
+  ),
+  single(
     'ringspun_lost_partitions',
     'Partitions in which keys may be lost, because all replicas were corrupt. It needs an operator.',
     ({ status }) => status.lostPartitions,

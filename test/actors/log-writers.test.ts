@@ -33,12 +33,12 @@ class Gateway {
   ask(now: number, dw = 1): number[] {
     const { ring, rotation, logShifts } = this
     const list = preferenceList(ring, (this.puts++ * 7) % ring.partitions)
-    const bits = chooseLogWriters(rotation, ring, list, 3, dw, { now, logShifts })
+    const bits = chooseLogWriters(rotation, ring, list, { n: 3, dw, level: 'disk' }, { now, logShifts })
     return list.filter((_, slot) => ((bits >>> slot) & 1) === 1)
   }
 
   respond(node: number, now: number): void {
-    logWriterResponded(this.rotation, node, { now, logShifts: this.logShifts })
+    logWriterResponded(this.rotation, node, 'disk', { now, logShifts: this.logShifts })
   }
 
   /** Returns the log writer of a put that is acknowledged after `ms`. */

@@ -6,6 +6,7 @@
 // node, unless that one has stalled or is recovering. If the coordinator stalls (hedged-puts.ts), hangs or
 // dies, the put is also sent to another. The attempts are numbered, and a later attempt's version supersedes
 // those of earlier attempts, so the put still results in one version (docs/internals/coordination.md).
+// The delete of a stored key goes to the first healthy node, and is not hedged (`sharesCoordinator`).
 // Conditional puts take this path only while no primary is up, in which case a fallback decides alone.
 
 import { type ErrorCode, type ErrorDetails, errorTable } from '../../base/errors.js'
@@ -15,6 +16,7 @@ import type { Envelope } from '../../core/protocol/envelope.js'
 import {
   coordinatorSilentMs,
   isDecided,
+  type Level,
   mayReadStale,
   needsRead,
   type PriorRead,
@@ -32,19 +34,11 @@ import { nextWriteTimestamp } from '../../core/versions/write.js'
 import { coordinatorOf, hasDiedOrRestarted, isHealthy, primariesReached } from '../active-preference.js'
 import { fullAmong, type GatewayTurn, startCountOf } from '../actor.js'
 import { hedgingPutsMax } from '../stalls.js'
-import { addPending, fail, isPastDeadline, type RequestKind, sweepMs } from './pending-requests.js'
-import type { CoordinatedPut, GatewayState, Pending, PendingAttempt } from './state.js'
+import { addPending, fail, type RequestKind, sweepMs } from './pending-requests.js'
+import type { CoordinatedPut, GatewayState, PendingAttempt } from './state.js'
 
 /** The maximum number of coordinators tried for one put. */
 const coordinatorsMax = 5
-
-/**
- * The maximum number of puts that have two coordinators at once. It lets the puts of one unresponsive node
- * move to other nodes within a few sweeps.
- */
-export const hedgedMax = 64
-/** The reduced limit while all nodes are slow for lack of CPU, when each extra attempt adds to their load. */
-const hedgedMaxOverloaded = 4
 
 /** What the gateway did for the put before it needed a coordinator. */
 interface PriorWork {
@@ -60,9 +54,12 @@ export function putByCoordinator(
   earlier: PriorWork = {},
 ): void {
   const { message } = envelope
-  const hedgeMs = state.coordinators.hedgeMs * stallFactorOf(message)
+  const hedgeMs = state.coordinators.hedgeMs(awaitedLevel(message)) * stallFactorOf(message)
   const mayHedge =
-    canAvoidOneReplica(message) && earlier.direct === undefined && state.pending.size <= hedgingPutsMax
+    canAvoidOneReplica(message) &&
+    !sharesCoordinator(message, earlier.read) &&
+    earlier.direct === undefined &&
+    state.pending.size <= hedgingPutsMax
   const put: CoordinatedPut = {
     envelope,
     begunAt: turn.now,
@@ -84,6 +81,20 @@ function canAvoidOneReplica(message: Put): boolean {
   return message.w < message.n && !needsRead(message)
 }
 
+/**
+ * Whether all gateways must choose the same coordinator, which then tells exactly one of several concurrent
+ * deletes that the key existed. Gateways differ in the stalls that they see, and in their clients' last
+ * reads.
+ */
+function sharesCoordinator({ change }: Put, read: PriorRead | undefined): boolean {
+  return change === 'delete' && read?.object !== undefined
+}
+
+/** Returns the level that the put's response waits for. */
+export function awaitedLevel({ dw, level }: Put): Level {
+  return dw === 0 ? 'memory' : level
+}
+
 /** A coordinator that needs another node's log gets the time to go around a stalled one itself. */
 export function stallFactorOf({ dw }: Put): number {
   return dw > 1 ? 2 : 1
@@ -92,20 +103,21 @@ export function stallFactorOf({ dw }: Put): number {
 /** Returns a healthy primary that has neither stalled nor restarted recently, preferably the put's choice. */
 export function responsiveCoordinator(
   state: GatewayState,
-  { envelope: { message }, tried }: CoordinatedPut,
+  { envelope: { message }, tried, read }: CoordinatedPut,
   turn: GatewayTurn,
   except: NodeId = 0,
 ): NodeId | undefined {
   const { ring, coordinators } = state
-  if (ring === undefined || needsRead(message)) return undefined
+  if (ring === undefined || needsRead(message) || sharesCoordinator(message, read)) return undefined
   const list = preferenceList(ring, partitionOf(ring, message.hash))
-  const stallMs = coordinators.hedgeMs * stallFactorOf(message)
+  // Before the first response, no silence is unusual.
+  const knowsUsualWait = Number.isFinite(coordinators.hedgeMs(awaitedLevel(message)))
   let first: NodeId | undefined
   let recovering: NodeId | undefined
   for (let slot = 0; slot < message.n && slot < list.length; slot++) {
     const node = list[slot] as NodeId
     if (node === except || !isHealthy(state, node) || tried.includes(node)) continue
-    if ((coordinators.silentMs(node, turn.now) ?? 0) > stallMs) continue
+    if (knowsUsualWait && coordinators.hasStalled(node, turn.now, stallFactorOf(message))) continue
     if (turn.logShifts.isRecovering(node)) recovering ??= node
     else if (node === message.coordinator) return node
     else first ??= node
@@ -141,7 +153,8 @@ function nextCoordinator(state: GatewayState, put: CoordinatedPut): NodeId | und
   if (ring === undefined) return undefined
   const list = preferenceList(ring, partitionOf(ring, message.hash))
   const candidates = needsEveryPrimary(state, list, message) ? list.slice(0, message.n) : list
-  return coordinatorOf(state, candidates, message.n, message.coordinator, put.tried)
+  const preferred = sharesCoordinator(message, put.read) ? 0 : message.coordinator
+  return coordinatorOf(state, candidates, message.n, preferred, put.tried)
 }
 
 /**
@@ -192,7 +205,7 @@ function attempt(state: GatewayState, put: CoordinatedPut, coordinator: NodeId, 
   const request = addPending(state, pending, turn)
   requests.push(request)
   // A put that needs every replica can be late through no fault of its coordinator.
-  if (canAvoidOneReplica(message)) state.coordinators.noteAsked(coordinator, turn.now)
+  if (canAvoidOneReplica(message)) state.coordinators.noteAsked(coordinator, awaitedLevel(message), turn.now)
   turn.send(vnodeAddress(coordinator, partition), sent, request, envelope.deadline)
 }
 
@@ -210,60 +223,18 @@ function mayTryAgain(put: CoordinatedPut): boolean {
 }
 
 /**
- * Adds a second coordinator to puts whose coordinator is unresponsive, for a limited number of puts at a
- * time. `all` holds the pending requests.
- */
-export function askSecondCoordinators(
-  state: GatewayState,
-  all: readonly (readonly [RequestId, Pending])[],
-  turn: GatewayTurn,
-): void {
-  let hedged = 0
-  let limit: number | undefined
-  for (const [, pending] of all) {
-    if (!isSilent(pending, turn) || isPastDeadline(pending, turn)) continue
-    limit ??= areHealthyLate(state, all, turn) ? hedgedMaxOverloaded : hedgedMax
-    if (hedged < limit) coordinatorSilent(state, pending, turn)
-    if (pending.hasSecondCoordinator) hedged++
-  }
-}
-
-function isSilent(pending: Pending, { now }: GatewayTurn): pending is PendingAttempt {
-  return pending.type === 'attempt' && now >= pending.sentAt + coordinatorSilentMs
-}
-
-/**
- * Whether healthy coordinators are late as well, which indicates general overload rather than a single
- * unresponsive node.
- */
-function areHealthyLate(
-  state: GatewayState,
-  all: readonly (readonly [RequestId, Pending])[],
-  turn: GatewayTurn,
-): boolean {
-  let healthy = 0
-  let silent = 0
-  for (const [, pending] of all) {
-    if (!isSilent(pending, turn)) continue
-    if (isHealthy(state, pending.coordinator)) healthy++
-    else silent++
-  }
-  return healthy * 8 > silent
-}
-
-/**
  * Handles an unresponsive coordinator. If it is unhealthy or may have forwarded the put, the next coordinator
- * gets the put too. Either of them may still respond.
+ * gets the put too, and the result is true. Either of them may still respond.
  */
-function coordinatorSilent(state: GatewayState, pending: PendingAttempt, turn: GatewayTurn): void {
+export function replaceIfFailed(state: GatewayState, pending: PendingAttempt, turn: GatewayTurn): boolean {
   const { put, coordinator } = pending
-  if (pending.hasSecondCoordinator || !mayTryAgain(put)) return
-  if (isHealthy(state, coordinator) && !mayHaveForwarded(state, pending)) return
+  if (!mayTryAgain(put) || (isHealthy(state, coordinator) && !mayHaveForwarded(state, pending))) return false
   if (!put.tried.includes(coordinator)) put.tried.push(coordinator)
   const next = nextCoordinator(state, put)
-  if (next === undefined || !isHealthy(state, next)) return
+  if (next === undefined || !isHealthy(state, next)) return false
   put.mayBeStored = true
   addCoordinator(state, pending, next, turn)
+  return true
 }
 
 export function addCoordinator(
@@ -336,7 +307,10 @@ export function putResponse(
   if (pending?.type !== 'attempt') return
   const { put, sentAt } = pending
   closeAttempts(state, put)
-  if (canAvoidOneReplica(put.envelope.message)) state.coordinators.noteWait(turn.now - sentAt)
+  const asked = put.envelope.message
+  // The latency of a delete that waits out stalls says little about the usual wait.
+  if (canAvoidOneReplica(asked) && !sharesCoordinator(asked, put.read))
+    state.coordinators.noteWait(awaitedLevel(asked), turn.now - sentAt)
   if (put.attempt !== 0) state.putSeries.acknowledged(put.envelope.message.hash, put.attempt)
   // Later puts from this gateway must get greater timestamps.
   state.lastStamp = Math.max(state.lastStamp, message.context.stamp)

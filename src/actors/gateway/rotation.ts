@@ -16,6 +16,8 @@ import type { GatewayState } from './state.js'
 
 const pauseMs: Millis = 10_000
 const pauseMsMax: Millis = 60_000
+/** One average covers all requests, because skipping a gateway by mistake causes no extra work. */
+const anyLevel = 'disk'
 
 export class GatewayRotation {
   private last: NodeId = 0
@@ -59,13 +61,13 @@ export class GatewayRotation {
   }
 
   sent(node: NodeId, now: Millis): void {
-    this.stalls.noteAsked(node, now)
+    this.stalls.noteAsked(node, anyLevel, now)
   }
 
   /** Records that a request served by this node has completed in time or has timed out. */
   ended(state: GatewayState, node: NodeId, isInTime: boolean, now: Millis): void {
     const waitedMs = this.stalls.noteResponse(node, now)
-    if (waitedMs !== undefined) this.stalls.noteWait(waitedMs)
+    if (waitedMs !== undefined) this.stalls.noteWait(anyLevel, waitedMs)
     if (isInTime) {
       this.skippedUntil[node] = 0
       this.pauses[node] = 0

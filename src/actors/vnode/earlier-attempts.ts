@@ -7,7 +7,7 @@ import type { Put } from '../../core/protocol/write.js'
 import { attemptsBefore, coversRetry, isFirstAttempt, isSamePut } from '../../core/versions/attempts.js'
 import { latestOf } from '../../core/versions/merge.js'
 import type { Context, Sibling, StoredObject, Timestamp } from '../../core/versions/object.js'
-import { contextOf, liveSiblings } from '../../core/versions/read.js'
+import { contextOf } from '../../core/versions/read.js'
 import { join } from '../../core/versions/vector.js'
 import { contextAfter } from '../../core/versions/write.js'
 import type { VnodeTurn } from '../actor.js'
@@ -57,7 +57,7 @@ export function originalTimestamp({ attempt, conflicts }: Put, turn: VnodeTurn):
  * Whether the stored value was written by another attempt, or by a concurrent write that wins. Every write
  * that preceded the put has a lower timestamp than the one from its gateway.
  */
-function isOvertaken(message: Put, latest: Sibling, turn: VnodeTurn): boolean {
+export function isOvertaken(message: Put, latest: Sibling, turn: VnodeTurn): boolean {
   const stamp = originalTimestamp(message, turn)
   return stamp !== undefined && latest.stamp >= stamp
 }
@@ -70,16 +70,4 @@ export function requeuedIfLate(message: Put, turn: VnodeTurn): Put | undefined {
   const { attempt } = message
   if (attempt === undefined || attempt.aloneUntil === 0 || turn.now < attempt.aloneUntil) return undefined
   return isFirstAttempt(attempt.number) ? { ...message, attempt: { ...attempt, aloneUntil: 0 } } : undefined
-}
-
-/** Whether the key had a value before this put, which another attempt may have applied here already. */
-export function existedBefore(message: Put, local: StoredObject, turn: VnodeTurn): boolean {
-  const { attempt, conflicts, hash } = message
-  const isOwn = ({ dot }: Sibling) =>
-    attempt !== undefined && dot.attempt !== undefined && isSamePut(dot.attempt, attempt.number)
-  const latest = latestOf(local)
-  const isOvertakenHere = conflicts === 'last-write-wins' && isOvertaken(message, latest, turn)
-  const applied = isOvertakenHere ? latest : local.siblings.find(isOwn)
-  const noted = applied && turn.replaced.existedBefore(hash, applied.stamp)
-  return noted ?? liveSiblings(local, turn.wall).some((sibling) => !isOwn(sibling))
 }

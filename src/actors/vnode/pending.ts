@@ -44,9 +44,11 @@ export interface PendingPut {
   readonly level: Level
   /** This field and the next three go into the response. */
   readonly context: Context
-  readonly existed: boolean
+  existed: boolean
   readonly previous: Uint8Array | undefined
   readonly result: Uint8Array | undefined
+  /** A replica's tombstone with a greater timestamp shows that another delete came first (existed.ts). */
+  readonly rivalsAbove: Timestamp
   /** The response, if the put writes no new version and is answered from the stored one. */
   readonly response: PutResponse | PutFailed | undefined
   /** Other requests whose responses depend on the same version. */

@@ -28,6 +28,7 @@ import { contextAfter, nextWriteTimestamp, write } from '../../core/versions/wri
 import type { VnodeTurn } from '../actor.js'
 import type { NewVersion } from './coordinate.js'
 import { originalTimestamp, withEarlier } from './earlier-attempts.js'
+import { lastWriteDot } from './existed.js'
 import type { VnodeState } from './state.js'
 
 const nothing = Buffer.alloc(0)
@@ -51,12 +52,11 @@ export function newVersion(
   state.lastStamp = Math.max(state.lastStamp, stamp)
   const seconds = timestampSeconds(stamp)
   const context = withEarlier(message, seconds)
-  let dot = event
-  // A last-write-wins version is identified by its timestamp.
+  let dot: Dot
   if (conflicts === 'siblings') {
     const { actor, counter, line } = inLine(state.lineEnds, event, local, context)
     dot = createDot(actor, counter, line, attempt?.number)
-  }
+  } else dot = lastWriteDot(message, event, local, turn.wall)
   const deleted = message.change === 'delete'
   const expires = message.keepExpiry ? earliestExpiry(local, turn.wall) : message.expires
   const sibling: Sibling = {

@@ -29,12 +29,11 @@ export function giveUpStalledLog(
     ({ node, slot }) =>
       node !== state.self.node &&
       hasSlot(writers & ~tally.durable, slot) &&
-      turn.peerLogs.isOverdue(node, begunAt, silenceEnd(dueAt, turn.now)),
+      turn.peerLogs.isOverdue(node, pending.level, begunAt, silenceEnd(dueAt, turn.now)),
   )
   // If this node's own log is late too, the disk is slow for all of them.
   const isOwnLate = asked.some(({ node, copy }) => node === state.self.node && copy !== 'durable')
-  if (stalled === undefined || isOwnLate || !turn.hedges.take()) return false
-  pending.mayHedge = false
+  if (stalled === undefined || isOwnLate || !turn.hedges.take(pending, turn)) return false
   pending.writers &= ~(1 << stalled.slot)
   return true
 }

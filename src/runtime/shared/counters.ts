@@ -119,6 +119,8 @@ const counterNames = [
   'cacheDiskBytes',
   'cacheDiskLow',
   'busyAt',
+  'putsHedged',
+  'hedgesDenied',
 ] as const
 
 export type CounterName = (typeof counterNames)[number]
@@ -248,6 +250,15 @@ export class Counters {
   /** Returns the sum over all threads. */
   total(name: CounterName): number {
     return this.sumOf(counterIndex[name])
+  }
+
+  /** Returns a counter's maximum over the nodes from 1 to `last`. */
+  greatest(name: CounterName, last: NodeId): number {
+    const place = counterIndex[name]
+    let greatest = 0
+    for (let node = 1; node <= last; node++)
+      greatest = Math.max(greatest, this.values[node * entrySize + place] as number)
+    return greatest
   }
 
   private sumOf(place: number): number {
