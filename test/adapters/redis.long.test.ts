@@ -2,7 +2,6 @@
 // machines would.
 
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
 import { Worker } from 'node:worker_threads'
 import { Cluster as IoredisCluster, Redis, type RedisOptions } from 'ioredis'
@@ -11,6 +10,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type RedisClient, redisTier } from '../../dist/adapters/redis.js'
 import type { Cache, CacheOptions } from '../../dist/index.js'
 import { openSmall } from '../client/helpers.js'
+import { serverRules } from './redis-acl.js'
 import { hasRedis, startRedis, startRedisCluster } from './redis-servers.js'
 
 const prefix = 'users:'
@@ -78,12 +78,9 @@ async function expectSharing(make: Make): Promise<void> {
 
 describe.skipIf(!hasRedis)('caches on several hosts', () => {
   test('share loads and changes through ioredis', async () => {
-    const manual = readFileSync(new URL('../../docs/guides/hosts.md', import.meta.url), 'utf8')
-    const [, commands = '', channel = ''] =
-      /commands\s+`(\+get [^`]+)`,\s+the channel `([^`]+)`/.exec(manual) ?? []
-    const permissions = [...commands.split(' '), channel, '~app:users:*']
+    const permissions = serverRules.map((rule) => rule.replace('~', '~app:'))
     const { path } = await startRedis('--user', 'limited', 'on', '>secret', ...permissions)
-    const user = { username: 'limited', password: 'secret', enableReadyCheck: false }
+    const user = { username: 'limited', password: 'secret' }
     await expectSharing(ioredis(path, { ...user, keyPrefix: 'app:' }))
   })
 
