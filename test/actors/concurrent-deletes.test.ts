@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest'
 import { seededRandom } from '../../dist/base/random.js'
-import { mustPut, startWorld } from '../lab/sim/helpers.js'
+import { keyLedBy, mustPut, startWorld } from '../lab/sim/helpers.js'
 import { seeds } from '../support/runs.js'
 
 const keys = 24
@@ -65,3 +65,27 @@ describe.each([
       )
   })
 })
+
+test.each(['siblings', 'last-write-wins'])(
+  'a retry that finds its own tombstone keeps its result (%s)',
+  (conflicts) => {
+    const world = start(1)
+    const key = keyLedBy(world, 1)
+    const options = { conflicts, pw: 2 }
+    const { context } = mustPut(world, key, 'v', options)
+    const deleteAtHangingNode = () => {
+      world.pass(2_000)
+      world.watch = ({ message }) => message.type === 'replicate' && hang()
+      const hang = () => {
+        world.watch = undefined
+        world.pause(1, 1_000)
+      }
+      const calledAt = world.now()
+      const { existed } = mustPut(world, key, '', { ...options, change: 'delete', context })
+      expect(world.now() - calledAt).toBeGreaterThan(400)
+      expect(world.now() - calledAt).toBeLessThan(500)
+      return existed
+    }
+    expect([deleteAtHangingNode(), deleteAtHangingNode()]).toEqual([true, false])
+  },
+)
