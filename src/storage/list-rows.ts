@@ -18,7 +18,9 @@ import type { Bounds } from './row-keys.js'
 import type { Row, RowKey, Write } from './store.js'
 
 /** Must change whenever an object would get a different entry. Lists in a different format are rebuilt. */
-const format = 1
+const format = 2
+/** This format differs only in its key lists, which include the deleted keys of buckets with siblings. */
+export const formatWithTombstones = 1
 const writer = new Writer(256)
 const neverExpires = new Uint8Array(0)
 const entryAt = 5
@@ -118,9 +120,9 @@ export function decodeHeader({ row, value }: Row): ListHeader {
  * The owner row names the incarnations that keep the lists up to date. A node writes it before its meta row,
  * so it names the previous incarnation too.
  */
-export function ownerWrite(previous: Incarnation, present: Incarnation): Write {
+export function ownerWrite(previous: Incarnation, present: Incarnation, listFormat: number = format): Write {
   writer.reset()
-  writer.u8(format)
+  writer.u8(listFormat)
   writer.f64(previous)
   writer.f64(present)
   return { row: ownerRow, value: sealed(writer) }
@@ -129,7 +131,14 @@ export function ownerWrite(previous: Incarnation, present: Incarnation): Write {
 /** Throws `Malformed` if the row is corrupt. */
 export function isOwner(value: Uint8Array, incarnation: Incarnation): boolean {
   const reader = new Reader(unsealed(value))
-  return reader.u8() === format && [reader.f64(), reader.f64()].includes(incarnation)
+  return (
+    [format, formatWithTombstones].includes(reader.u8()) && [reader.f64(), reader.f64()].includes(incarnation)
+  )
+}
+
+/** Whether the key lists must be rebuilt, given an owner row that `isOwner` has accepted. */
+export function hasOutdatedKeyLists(owner: Uint8Array): boolean {
+  return owner[0] === formatWithTombstones
 }
 
 function unsealed(value: Uint8Array): Uint8Array {

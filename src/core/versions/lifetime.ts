@@ -3,7 +3,8 @@
 
 import { float64At } from '../../base/bytes.js'
 import type { Millis } from '../../base/units.js'
-import { eachSibling, findOnly } from './encoded-object.js'
+import { eachSibling, findOnly, isMortalAt } from './encoded-object.js'
+import type { Timestamp } from './object.js'
 import {
   anyKind,
   deletedFlag,
@@ -62,6 +63,35 @@ export function hasShadowedValue(bytes: Uint8Array, start: number, end: number):
   return latestEnds < last
 }
 
+export interface StaggeredExpiries {
+  /** The ascending times at which a sibling expires while another one stays live. */
+  readonly times: Millis[]
+  /** When the last value expires. */
+  readonly ends: Millis
+  /** The object's greatest timestamp. */
+  readonly stamp: Timestamp
+}
+
+/** Returns undefined unless one of the object's values expires before another. */
+export function staggeredExpiries(
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+): StaggeredExpiries | undefined {
+  const kind = bytes[start + 1]
+  if ((kind !== anyKind && kind !== linesKind) || !isMortalAt(bytes, start, end)) return undefined
+  const all: Millis[] = []
+  let latest = 0
+  const isIntact = eachSibling(bytes, start, end, (flags, _encoding, stamp, expires) => {
+    if ((flags & deletedFlag) === 0) all.push(endOfSibling(bytes, flags, stamp, expires, 0))
+    latest = Math.max(latest, float64At(bytes, stamp))
+  })
+  if (!isIntact || all.length < 2) return undefined
+  const ends = Math.max(...all)
+  const times = all.filter((time) => time < ends).sort((a, b) => a - b)
+  return times.length === 0 ? undefined : { times, ends, stamp: latest }
+}
+
 /** `stamp` and `expires` are the offsets of those fields. */
 function endOfSibling(
   bytes: Uint8Array,
@@ -75,7 +105,7 @@ function endOfSibling(
 }
 
 function endOfAny(bytes: Uint8Array, start: number, end: number, tombstoneGraceMs: Millis): Millis {
-  let last = 0
+  let last = -never
   const isIntact = eachSibling(bytes, start, end, (flags, _encoding, stamp, expires) => {
     last = Math.max(last, endOfSibling(bytes, flags, stamp, expires, tombstoneGraceMs))
   })

@@ -14,6 +14,7 @@ import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import {
   allListRows,
   decodeHeader,
+  hasOutdatedKeyLists,
   isHeaderRow,
   isOwner,
   listIdOfRow,
@@ -67,7 +68,14 @@ export function restoreIndexes(
     if (hasLostData || !isMaintained(first, meta)) return found(undefined)
     store.walk(unsoundBounds.after, unsoundBounds.before, 1, (failure, marks) => {
       if (failure !== undefined || marks.length > 0) found(undefined)
-      else readHeaders(sources, 0, [], [], found)
+      else
+        readHeaders(
+          { ...sources, dropsKeyLists: hasOutdatedKeyLists((first as Row).value) },
+          0,
+          [],
+          [],
+          found,
+        )
     })
   })
 }
@@ -81,9 +89,9 @@ function isMaintained(first: Row | undefined, meta: Meta | undefined): boolean {
   }
 }
 
-/** `dropped` collects the numbers of the indexes whose deletion was interrupted. */
+/** `dropped` collects the numbers of the indexes that are outdated, or whose deletion was interrupted. */
 function readHeaders(
-  sources: IndexSources,
+  sources: IndexSources & { readonly dropsKeyLists: boolean },
   lastId: number,
   indexes: Index[],
   dropped: number[],
@@ -101,7 +109,8 @@ function readHeaders(
     try {
       const index = new Index(decodeHeader(row), true)
       index.isReady = index.built === sources.ring.partitions
-      indexes.push(index)
+      if (sources.dropsKeyLists && index.fields.length === 0) dropped.push(id)
+      else indexes.push(index)
     } catch (failure) {
       onlyMalformed(failure)
       return done(undefined)
