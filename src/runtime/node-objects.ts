@@ -254,17 +254,26 @@ export class NodeObjects implements Objects {
     const before = read?.object
     const wasInMemory = read?.found === 'in-memory'
     const wasDurable = volatile && read !== undefined && isDurable(read)
-    // `before` points into the buffer, which the write may change.
     const isReported =
       isWatched && !changesOnlyLock(before, encoded) && !changesOnlyReplicaCount(before, encoded, hash)
     const stored = isHint
       ? undefined
       : this.derivedData.objectChanged(partition, key, hash, before, encoded, this.clock.now)
+    // `before` points into the buffer, which the write may change.
+    if (isReported)
+      this.changes.stored(
+        key,
+        hash,
+        encoded,
+        this.clock.wall,
+        read?.found === 'unreadable' ? 'unknown' : before,
+      )
+    else if (isWatched && before !== undefined)
+      this.changes.rewritten(key, hash, encoded, this.clock.wall, before)
     this.lastRead.key = undefined
     if (!memory.put(key, hash, encoded, volatile ? 'volatile' : 'unflushed', stored)) {
       throw new Error('invariant broken: the object buffer is full of unflushed objects')
     }
-    if (isReported) this.changes.stored(key, hash, encoded, this.clock.wall)
     this.fetched?.delete(key)
     if (volatile) {
       // A key that was in memory is listed already.

@@ -33,14 +33,15 @@ import { IndexReader } from './indexes/index-reader.js'
 import { Indexes } from './indexes/indexes.js'
 import { Census } from './key-stats/census.js'
 import { ExpiredKeys } from './key-stats/expired-keys.js'
-import { KeyStats } from './key-stats/key-stats.js'
+import { KeyStats, type RemovalListener } from './key-stats/key-stats.js'
 import { NodeObjects } from './node-objects.js'
 import { PendingReads } from './pending-reads.js'
 import type { NodeStorage, StoragePorts } from './ports.js'
 import { TurnPrefetch } from './prefetch.js'
 import type { Router } from './router.js'
 import { ChangeLog } from './watch/change-log.js'
-import { StoredExpiries } from './watch/stored-expiries.js'
+import { SiblingExpiries } from './watch/sibling-expiries.js'
+import { StoredExpiries, type StoredExpiriesParts } from './watch/stored-expiries.js'
 
 /** A node's background task, which does a little work after each turn. */
 export interface Task {
@@ -70,7 +71,8 @@ export function openStorageEngine(ports: StoragePorts, storage: NodeStorage, nod
     ring: cluster.knownRing,
     lacking: node.lacking(),
   }))
-  const warming = new Warming(ports, storage, journal, hashOf, admission, () => walks.isListing)
+  const onLoaded = (key: Key, object: Uint8Array) => parts.siblingExpiries.note(key, object)
+  const warming = new Warming(ports, storage, journal, hashOf, admission, () => walks.isListing, onLoaded)
   const mayRun = () => warming.isOver && !journal.isEnding
   const drops = new Drops(ports, storage, { ...parts, generations: ports.generations })
   const rowCensus = new RowCensus(ports, { store, derived, admission, hashOf, mayRun })
@@ -86,6 +88,7 @@ export function openStorageEngine(ports: StoragePorts, storage: NodeStorage, nod
     indexes,
     parts.indexBuilder,
     parts.expiries,
+    parts.siblingExpiries,
     new IndexMemory(ports, storage, indexes, reader, journal),
     new BufferCompaction(storage.memory),
   ]
@@ -100,7 +103,7 @@ export function openStorageEngine(ports: StoragePorts, storage: NodeStorage, nod
     partitions: openPartitions(ports, storage, parts),
     hintPages: new HintPages(ports, storage, { ...parts, volatileKeys: walks.volatileKeys }),
     prefetch: new TurnPrefetch(storage),
-    reads: new PendingReads(ports, storage, parts.isDeleted, parts.storedKeys),
+    reads: new PendingReads(ports, storage, parts.isDeleted, parts.storedKeys, onLoaded),
     backpressure: new Backpressure(
       router.clock,
       objects,
@@ -118,13 +121,12 @@ function diskHung(node: NodeId): Envelope {
 
 /** Builds the journal and every part that a write updates. */
 function openWritePath(ports: StoragePorts, storage: NodeStorage, node: EngineContext) {
-  const { memory, store, trees } = storage
+  const { store, trees } = storage
   const { router, cluster } = node
   const { incarnation, catchUp } = ports.incarnationInfo
   const hashOf = (key: Key) => hashInRing(cluster.knownRing, key)
   const deliver = (envelope: Envelope) => router.receive(envelope)
   const admission = new Admission(ports.now, ports.lateness, () => storage.derived.mortalWrites)
-  const changes = new ChangeLog(ports.thread, ports.transitMsMax)
   const journal: Journal = new Journal(ports, storage, {
     release: (envelope) => router.release(envelope),
     partitionOf: (hash) => partitionOf(cluster.knownRing, hash),
@@ -135,24 +137,16 @@ function openWritePath(ports: StoragePorts, storage: NodeStorage, node: EngineCo
       ...storage.derived.caches.lastRows(sequence),
     ],
   })
-  const saved = storage.keyStats ?? storage.rowStats
-  const expiredKeys = new ExpiredKeys(ports.thread, () => cluster.ring)
-  const keyStats: KeyStats = new KeyStats(memory, trees.partitions, ports.wall(), saved, {
-    vanished: (entry) => indexes.evicted(entry),
-    leftInStore: (partition, ends) => expiries.note(partition, ends),
-    expired: ({ bytes, hash, keyAt, valueAt, end }) => {
-      expiredKeys.note(hash, bytes, keyAt)
-      if (changes.hasEvents)
-        expiries.expired(latin1Slice(bytes, keyAt, valueAt) as Key, hash, bytes.subarray(valueAt, end))
-    },
-  })
-  const expiries = new StoredExpiries(ports, storage, { ...node, changes, keyStats, journal, hashOf })
+  const lifetimes = openLifetimes(ports, storage, node, { journal, hashOf }, (entry) =>
+    indexes.evicted(entry),
+  )
+  const { changes, keyStats, siblingExpiries } = lifetimes
   const walks = new Walks(ports, storage, journal, hashOf, deliver, admission, keyStats)
-  const indexes = new Indexes(ports, storage, journal, keyStats)
+  const indexes: Indexes = new Indexes(ports, storage, journal, keyStats)
   const storedKeys = new StoredKeys(ports, storage, journal, hashOf)
   const indexBuilder = new IndexBuilder(ports, storage, { indexes, journal, admission, hashOf })
   const followers = [storedKeys, indexBuilder]
-  const derived = new DerivedData(storage, keyStats, indexes)
+  const derived = new DerivedData(storage, keyStats, indexes, siblingExpiries)
   const logged = new LoggedCopies(store, journal, (key) => objectRow(trees.partitionOf(hashOf(key)), key))
   const { volatileKeys } = walks
   const objects = new NodeObjects(
@@ -172,16 +166,49 @@ function openWritePath(ports: StoragePorts, storage: NodeStorage, node: EngineCo
     objects,
     journal,
     admission,
-    changes,
-    expiries,
-    expiredKeys,
-    keyStats,
+    ...lifetimes,
     walks,
     indexes,
     storedKeys,
     indexBuilder,
     cacheDisk,
   }
+}
+
+/** Builds the parts that follow expiries and evictions, and report changes to watchers. */
+function openLifetimes(
+  ports: StoragePorts,
+  storage: NodeStorage,
+  node: EngineContext,
+  parts: Pick<StoredExpiriesParts, 'journal' | 'hashOf'>,
+  onVanished: RemovalListener['vanished'],
+) {
+  const { memory, trees } = storage
+  const changes: ChangeLog = new ChangeLog(ports.thread, ports.transitMsMax, (hash, ends) =>
+    expiries.isUnreported(trees.partitionOf(hash), ends),
+  )
+  const siblingExpiries = new SiblingExpiries(() => ports.wall(), changes)
+  siblingExpiries.noteAll(memory)
+  const saved = storage.keyStats ?? storage.rowStats
+  const expiredKeys = new ExpiredKeys(ports.thread, () => node.cluster.ring)
+  const keyStats: KeyStats = new KeyStats(memory, trees.partitions, ports.wall(), saved, {
+    vanished: (entry) => {
+      onVanished(entry)
+      if (!changes.hasEvents && siblingExpiries.isEmpty) return
+      const { bytes, hash, keyAt, valueAt, end } = entry
+      const key = latin1Slice(bytes, keyAt, valueAt) as Key
+      siblingExpiries.note(key, undefined)
+      changes.evicted(key, hash, bytes.subarray(valueAt, end), node.router.clock.wall)
+    },
+    leftInStore: (partition, ends) => expiries.note(partition, ends),
+    expired: ({ bytes, hash, keyAt, valueAt, end }) => {
+      expiredKeys.note(hash, bytes, keyAt)
+      if (changes.hasEvents)
+        expiries.expired(latin1Slice(bytes, keyAt, valueAt) as Key, hash, bytes.subarray(valueAt, end))
+    },
+  })
+  const expiries = new StoredExpiries(ports, storage, { ...node, ...parts, changes, keyStats })
+  return { changes, siblingExpiries, expiredKeys, keyStats, expiries }
 }
 
 function openCacheDisk(

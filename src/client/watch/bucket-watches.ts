@@ -51,7 +51,10 @@ export class BucketWatches {
   private readonly buckets = new Map<string, WatchedBucket>()
   private readonly byPrefix = new Map<string, WatchedBucket>()
   private lastFound: WatchedBucket | undefined
-  private readonly coalescer = new ChangeCoalescer((change) => this.emitChange(change))
+  private readonly coalescer = new ChangeCoalescer(
+    (change) => this.emitChange(change, true),
+    (write) => this.emitChange(write, false),
+  )
   /** The value of `Generations.changes` for which the prefixes are valid. */
   private changes = 0
 
@@ -127,14 +130,16 @@ export class BucketWatches {
     return this.lastFound
   }
 
-  private emitChange({ kind, key, stamp }: KeyChange): void {
+  /** A watch on replicas also needs the writes that changed no value, such as the delete of a missing key. */
+  private emitChange({ kind, key, stamp }: KeyChange, isVisible: boolean): void {
     // No bucket matches if it was cleared in the meantime.
     const bucket = this.bucketOf(key)
     if (bucket === undefined) return
     const { name, prefix, watches } = bucket
     const event = { type: kind, bucket: name, key: key.slice(prefix.length), stamp }
     for (const watch of [...watches])
-      if (watch.isActive && event.key.startsWith(watch.prefix)) watch.emit(event)
+      if (watch.isActive && (isVisible || watch.copied !== undefined) && event.key.startsWith(watch.prefix))
+        watch.emit(event)
   }
 
   /** Notifies all watches that events may have been lost. */

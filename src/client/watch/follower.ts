@@ -98,6 +98,7 @@ export class Follower {
       isWhole,
       watched: this.subscriptions.watched(),
       subscribers,
+      readsEffects: true,
     }
   }
 

@@ -10,9 +10,17 @@ import type { Timestamp } from '../versions/object.js'
 
 export type ChangeKind = 'put' | 'delete' | 'expire'
 
+/**
+ * Whether a write changed the values on the reporting replica. That is 'unknown' for a hint. A `put` with
+ * 'sibling-expired' is not a write: one value has expired, and the key has others.
+ */
+export type ChangeEffect = 'changed' | 'unchanged' | 'unknown' | 'sibling-expired'
+
 /** A change reported by one replica: this version of the key has been stored or has expired there. */
 export interface ReportedChange {
   readonly kind: ChangeKind
+  /** The default is 'changed', which is all that releases before 0.7.0 can write or read. */
+  readonly effect?: ChangeEffect
   readonly key: Key
   /** The replica's node or, for a hint, its owner. */
   readonly replica: NodeId
@@ -31,10 +39,12 @@ const kinds: readonly ChangeKind[] = ['put', 'delete', 'expire']
 const kindBits = 3
 const oldFlag = 4
 const copyFlags = 8
+const effects: readonly ChangeEffect[] = ['changed', 'unchanged', 'unknown', 'sibling-expired']
+const effectShift = 4
 
 export function writeChange(writer: Writer, change: ReportedChange): void {
-  const { kind, key, replica, copies, isOld, stamp, high, low } = change
-  writer.u8(kinds.indexOf(kind) | (isOld ? oldFlag : 0))
+  const { kind, effect = 'changed', key, replica, copies, isOld, stamp, high, low } = change
+  writer.u8(kinds.indexOf(kind) | (isOld ? oldFlag : 0) | (effects.indexOf(effect) << effectShift))
   writer.u8(replica)
   writer.u8(copies)
   writer.f64(stamp)
@@ -66,9 +76,12 @@ export function readChanges(
       continue
     }
     const kind = kinds[flags & kindBits]
-    if (kind === undefined || flags > (kindBits | oldFlag)) throw new Malformed('unknown kind of change')
+    const effect = effects[flags >>> effectShift]
+    if (kind === undefined || effect === undefined || (flags & copyFlags) !== 0)
+      throw new Malformed('unknown kind of change')
     visit({
       kind,
+      effect,
       isOld: (flags & oldFlag) !== 0,
       replica: reader.u8(),
       copies: reader.u8(),

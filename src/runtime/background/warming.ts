@@ -59,6 +59,7 @@ export class Warming {
     private readonly hashOf: (key: Key) => number,
     private readonly admission: Admission,
     private readonly isListing = () => false,
+    private readonly onLoaded?: (key: Key, object: Uint8Array) => void,
   ) {
     this.scan = new RowScan(storage.store, pageBytes)
     this.due = ports.now() + pauseMs
@@ -136,7 +137,7 @@ export class Warming {
       // Skip a corrupt row. A read of the key detects and repairs it.
       hasValidChecksum(value, hash) &&
       memory.put(key, hash, value, 'flushed')
-    if (isTaken) return
+    if (isTaken) return this.onLoaded?.(key, value)
     if (isLimited) this.hasAllLimited = false
     else this.hasAll = false
   }

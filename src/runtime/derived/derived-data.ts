@@ -1,6 +1,6 @@
 // The one place through which a change to an object reaches everything that a node derives from its objects:
-// the hash trees, the statistics, the indexes, the shadowed values, the sizes of caches and the derived
-// rows. Hints have none.
+// the hash trees, the statistics, the indexes, the shadowed values, the expiries of siblings, the sizes of
+// caches and the derived rows. Hints have none.
 //
 // Invariant: each method is called before the object buffer changes, because `before` points into it.
 
@@ -10,12 +10,14 @@ import type { Located } from '../../core/versions/encoded-object.js'
 import type { Indexes } from '../indexes/indexes.js'
 import type { KeyStats } from '../key-stats/key-stats.js'
 import type { NodeStorage } from '../ports.js'
+import type { SiblingExpiries } from '../watch/sibling-expiries.js'
 
 export class DerivedData {
   constructor(
     private readonly storage: NodeStorage,
     private readonly keyStats: KeyStats,
     private readonly indexes: Indexes,
+    private readonly siblingExpiries: SiblingExpiries,
   ) {}
 
   /** Undefined means that there is no object. Returns the signature of `before`, until the next call. */
@@ -31,6 +33,7 @@ export class DerivedData {
     const stored = trees.update(hash, before, after, now)
     this.keyStats.update(partition, key, hash, before, after, stored, trees.signatureAfter)
     this.indexes.update(key, hash, before, after)
+    this.siblingExpiries.note(key, after)
     derived.caches.objectChanged(partition, key, hash, before, after)
     if (before !== undefined) {
       derived.replacing(key, hash, before)

@@ -65,6 +65,16 @@ export class StoredExpiries {
       this.reported.set(key, endOf(object, 0, object.length, gone))
   }
 
+  /** Whether watchers may still be waiting for the event of an object that expired at `ends`. */
+  isUnreported(partition: Partition, ends: Millis): boolean {
+    if (ends < this.watchedSince) return false
+    return (
+      ends > this.parts.keyStats.asOf ||
+      ends >= (this.next[partition] as Millis) ||
+      this.left.includes(partition)
+    )
+  }
+
   nextDue(): Millis | undefined {
     return this.watchedSince === never || this.due === never || this.left.length > 0 ? undefined : this.due
   }

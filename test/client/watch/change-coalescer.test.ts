@@ -99,3 +99,68 @@ test('in any interleaving of reports, the last event is for the last write, and 
     { numRuns: runs(1_000) },
   )
 })
+
+test('a write has one event if it changed any replica, and none otherwise', () => {
+  for (const changed of [0, 1, 2, 3]) {
+    const { changes, stamps } = watching()
+    for (const replica of [1, 2, 3])
+      changes.add(told(1, replica, { effect: replica === changed ? 'changed' : 'unchanged' }), 2, 0)
+    changes.sweep(100)
+    expect(stamps()).toEqual(changed === 0 ? [] : [1])
+  }
+})
+
+test('a write that changes nothing does not hide the change that it overtakes', () => {
+  for (const position of [0, 2]) {
+    const { changes, kinds } = watching()
+    const reports = [1, 2].map((replica) => told(2, replica, { kind: 'delete', effect: 'unchanged' }))
+    for (const report of reports.toSpliced(position, 0, told(1, 3, { kind: 'delete' })))
+      changes.add(report, 2, 0)
+    expect(kinds()).toEqual(['delete'])
+  }
+})
+
+test('the delete of a value that existed only in hints has an event', () => {
+  const { changes, kinds } = watching()
+  for (const replica of [1, 2]) changes.add(told(1, replica, { effect: 'unknown' }), 2, 0)
+  changes.add(told(2, 1, { kind: 'delete', effect: 'unknown' }), 2, 0)
+  changes.add(told(2, 3, { kind: 'delete', effect: 'unchanged' }), 2, 0)
+  expect(kinds()).toEqual(['put', 'delete'])
+})
+
+test('the last event is a put if a value survives a later concurrent delete, in any order of reports', () => {
+  const order = fc.shuffledSubarray([1, 1, 2, 2, 3, 3, 0], { minLength: 7 })
+  fc.assert(
+    fc.property(order, fc.subarray([1, 2, 3]), fc.integer({ min: 1, max: 3 }), (replicas, deleteFirst, r) => {
+      const { changes, kinds } = watching()
+      for (const [at, replica] of replicas.entries()) {
+        if (replica === 0) changes.sweep(100)
+        else if (replicas.indexOf(replica) < at) changes.add(told(2, replica, { high: 3 }), r, 0)
+        else
+          changes.add(
+            deleteFirst.includes(replica) ? told(2, replica, { kind: 'delete' }) : told(1, replica),
+            r,
+            0,
+          )
+      }
+      changes.sweep(200)
+      expect(kinds().at(-1)).toBe('put')
+    }),
+    { numRuns: runs(4_000) },
+  )
+})
+
+test('an earlier concurrent value that arrives after an expiry has an event', () => {
+  const { changes, kinds } = watching()
+  changes.add(told(2, 1, { kind: 'expire' }), 2, 0)
+  changes.add(told(2, 2, { effect: 'sibling-expired', copies: 1, high: 9 }), 2, 0)
+  for (const replica of [1, 2]) changes.add(told(2, replica, { high: 3 }), 2, 0)
+  expect(kinds()).toEqual(['expire', 'put'])
+})
+
+test('a retried put has an expire event, although its surviving attempt has the lower timestamp', () => {
+  const { changes, kinds } = watching()
+  for (const replica of [1, 2]) changes.add(told(2, replica), 2, 0)
+  changes.add(told(1, 1, { kind: 'expire', high: 2 }), 2, 0)
+  expect(kinds()).toEqual(['put', 'expire'])
+})
