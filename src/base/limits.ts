@@ -195,6 +195,8 @@ export const limits = {
   lingerMsMax: 86_400_000 as Millis,
   /** Maximum nesting depth of a value, and of arrays in the Redis protocol. */
   nestingMax: 32,
+  /** The longest that a call with the default timeout, or `close`, waits for a burst that is draining. */
+  burstMsMax: 120_000 as Millis,
   /** Highest allowed request `timeout`. */
   timeoutMsMax: 3_600_000 as Millis,
   /** Maximum number of dashboards connected to one server at the same time. */

@@ -95,6 +95,16 @@ const requests: readonly Metric[] = [
     ({ status }) => status.requestsWaiting,
   ),
   single(
+    'ringspun_send_window_limit',
+    'Requests that the send windows of all threads may have in flight. It falls while requests queue at the nodes.',
+    ({ counters }) => counters.total('windowLimit'),
+  ),
+  single(
+    'ringspun_send_window_stalled_lanes',
+    "Lanes whose requests get no response while others do, as when they need a paused node. A lane is one thread's requests with the same bucket, replicas and quorum.",
+    ({ counters }) => counters.total('stalledLanes'),
+  ),
+  single(
     'ringspun_requests_shed_total',
     'Requests that were refused with overloaded instead of being sent, because they could not have finished in time.',
     ({ status }) => status.requestsShed,

@@ -15,8 +15,9 @@ import type { ClusterSettings } from '../client/arguments/options.js'
 import type { Attachment } from '../client/attach/attachment.js'
 import type { ReopenedCache } from '../client/cache/cache.js'
 import { lastOptionsOf } from '../client/cluster/last-options.js'
+import { finishCalls } from '../client/requests/finish-calls.js'
 import { now, setImmediate, threadClock } from '../runtime/threads/clock.js'
-import { pollUntil } from '../runtime/threads/poll-until.js'
+
 import { noPortRouter } from '../runtime/threads/port-router.js'
 import { Activity } from '../transactions/activity.js'
 import type { SharedClusterOptions } from './api.js'
@@ -161,6 +162,7 @@ export class HolderLink implements HandleOwner {
       log: (level, text) => this.opening.settings.log(level, text),
       routing: settings.routing,
       timeout: settings.timeout,
+      isTimeoutElastic: settings.isTimeoutElastic,
       decodedBytesMax: settings.decodedBytesMax,
       closing: (attachment) => {
         this.closedHolder = holder
@@ -296,7 +298,11 @@ export class HolderLink implements HandleOwner {
     this.onClose()
     // The link stays open for the calls in flight, because the holder may change before they have finished.
     const until = now() + closeMsMax
-    await pollUntil(() => !(this.attachment ?? last).isAwaiting, closeMsMax)
+    await finishCalls(
+      last.client.core.current.requests.writes,
+      () => !(this.attachment ?? last).isAwaiting,
+      closeMsMax,
+    )
     await (this.attachment ?? last).depart()
     this.isClosed = true
     this.mark?.remove()

@@ -17,7 +17,7 @@ import { definedOf, type Given } from '../client/catalog/given-properties.js'
 import { isManaged } from '../client/catalog/internal-buckets.js'
 import { LeftoverOptions } from '../client/catalog/leftover-options.js'
 import type { CoreParts } from '../client/cluster/core.js'
-import { pollUntil } from '../runtime/threads/poll-until.js'
+import { finishCalls } from '../client/requests/finish-calls.js'
 import { within } from '../runtime/threads/within.js'
 import type { SharedClusterOptions } from './api.js'
 import { type CommonOptions, missingDurability } from './holder-options.js'
@@ -147,7 +147,7 @@ export class SharedCluster extends AttachedCluster {
       .then(allowClose, allowClose)
     // The subscribers may have asked for a delay too.
     const haveEnded = requests.snapshot()
-    const finished = this.owner.removeHandle(this, () => pollUntil(haveEnded, closeMsMax))
+    const finished = this.owner.removeHandle(this, () => finishCalls(requests.writes, haveEnded, closeMsMax))
     await Promise.all([finished, within(released, { ms: closeMsMax }).then(allowClose)])
   }
 }

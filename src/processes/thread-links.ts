@@ -47,6 +47,7 @@ function keyOf({ folder, settings, lingerMs, memory, http }: Opening): string {
     String(ino),
     routing,
     timeout,
+    settings.isTimeoutElastic,
     decodedBytesMax,
     lingerMs,
     memory,

@@ -83,8 +83,10 @@ export class ClientDispatcher implements Dispatcher {
   }
 
   private decide(): void {
-    for (const envelope of this.router.inbox.take(limits.turnMessagesMax)) {
-      if (this.router.refuseIfExpired(envelope)) continue
+    const { afterPause } = this.ports
+    for (const taken of this.router.inbox.take(limits.turnMessagesMax)) {
+      const envelope = afterPause && taken.from.kind === 'client' ? afterPause(taken, this.turn.now) : taken
+      if (envelope === undefined || this.router.refuseIfExpired(envelope)) continue
       const { type } = envelope.message
       if (type === 'run-stored' || type === 'run-failed') splitBatch(envelope, (part) => this.deliver(part))
       else this.deliver(envelope)

@@ -19,12 +19,24 @@ import type { Transactions } from './transactions.js'
 
 export type Versions = readonly (StoredObject | undefined)[]
 
+/** Limits how many of a thread's transactions run at once. */
+export interface Admission {
+  /** Called if the transaction must first wait for earlier ones on its keys. */
+  startWaiting(): void
+  /** Resolves when the transaction may go ahead, or returns undefined if it may do so at once. */
+  enter(): Promise<void> | undefined
+  /** Called once the keys are unlocked. */
+  leave(hasCommitted: boolean): void
+}
+
 export interface TransactionCall {
   /** Returns the distinct internal keys. It is called for each attempt, because a clear changes them. */
   keys(): readonly Key[]
   /** Returns the writes, or undefined to write nothing. */
   change(versions: Versions, keys: readonly Key[]): Writes | undefined | Promise<Writes | undefined>
+  /** It may move while the call runs. Each attempt keeps the deadline with which it started. */
   readonly deadline: Millis
+  readonly admission?: Admission | undefined
   /** Makes the call idempotent. A binary string. */
   readonly id?: string | undefined
   /** Receives a description of each step, for `explain`. */
@@ -85,14 +97,22 @@ export class Transaction {
     const first = keys.reduce((least, key) => (key < least ? key : least))
     this.waitlist = transactions.ports.waitlistOf(first)
     transactions.running++
+    let outcome: TransactionOutcome | undefined
     try {
-      if (ticket.ready !== undefined) await this.wait(ticket.ready, 'earlier transactions on its keys')
-      return await this.tryUntilDone()
+      if (ticket.ready !== undefined) {
+        call.admission?.startWaiting()
+        await this.wait(ticket.ready, 'earlier transactions on its keys')
+      }
+      const turn = call.admission?.enter()
+      if (turn !== undefined) await this.wait(turn, 'its turn')
+      outcome = await this.tryUntilDone()
+      return outcome
     } finally {
       transactions.running--
       const unlocked: Promise<void> = Promise.resolve(this.attempt?.finish()).then(() => {
         transactions.unlocking.delete(unlocked)
         this.waitlist?.leave()
+        call.admission?.leave(outcome?.result === 'committed')
         ticket.leave()
       })
       transactions.unlocking.add(unlocked)
@@ -151,6 +171,10 @@ export class Transaction {
     const outcome = { result: decision.result, versions: read, tries }
     if (decision.result !== 'committed')
       return locksFirst || (await this.areCurrent(keys, versions)) ? outcome : undefined
+    // A slow function has given up its turn, and thousands of them may return together.
+    const turn = tries === 1 ? call.admission?.enter() : undefined
+    if (turn !== undefined)
+      await this.wait(turn, 'its turn').catch((error: unknown) => Promise.reject(new Thrown(error)))
     if (!(await this.lockRest(keys, versions, decision.writes))) return undefined
     call.note?.('all keys are locked')
     if (!(await this.commit(keys, versions, decision.writes, readAt))) return undefined
@@ -282,9 +306,16 @@ export class Transaction {
         stopTimer()
         reject(this.failure(`while it waited for ${what}`, cause))
       }
-      const stopTimer = ports.after(this.isCancelled ? 0 : this.call.deadline - ports.now(), giveUp)
+      const startTimer = (): (() => void) => {
+        const { deadline } = this.call
+        return ports.after(this.isCancelled ? 0 : deadline - ports.now(), () => {
+          if (this.call.deadline > deadline && !this.isOver()) stopTimer = startTimer()
+          else giveUp()
+        })
+      }
+      let stopTimer = startTimer()
       this.interrupt = giveUp
-      void event.then(resolve, reject).then(stopTimer)
+      void event.then(resolve, reject).then(() => stopTimer())
     })
   }
 
@@ -297,7 +328,10 @@ export class Transaction {
   }
 }
 
-/** Carries an exception of the application's function past the handling of failed requests. */
+/**
+ * Carries an exception of the application's function, or a refused turn, past the handling of failed
+ * requests.
+ */
 class Thrown {
   constructor(readonly cause: unknown) {}
 }

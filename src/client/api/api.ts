@@ -389,6 +389,7 @@ export interface ClusterOptions extends Partial<Omit<BucketProperties, 'exact' |
   /**
    * The default `timeout` of calls, and the timeout of a cache's `set` and `delete`, in milliseconds. Each
    * process sets its own. `count`, `clear`, `verify` and `repair` keep their defaults if those are longer.
+   * If you set it, it is a fixed deadline. Otherwise, a call may wait up to two minutes in a burst.
    * @defaultValue 5000
    */
   readonly timeout?: Millis
@@ -493,9 +494,10 @@ export interface Cluster extends AsyncDisposable, Messaging, Locking, Transactin
   /** Fault injection, for tests. */
   readonly faults: Faults
   /**
-   * Shuts the cluster down gracefully: waits up to 10 seconds for in-flight requests, syncs everything to
-   * disk, and stops the threads. The process cannot exit on its own until this is called. Fails with
-   * `storage-failed` if a node could not sync its data. Freeing disk space adds up to `cleanupMs`.
+   * Shuts the cluster down gracefully: waits for in-flight requests (up to 10 seconds without an acknowledged
+   * write, and two minutes in all), syncs everything to disk, and stops the threads. The process cannot exit
+   * on its own until this is called. Fails with `storage-failed` if a node could not sync its data. Freeing
+   * disk space adds up to `cleanupMs`.
    */
   close(): Promise<void>
 }

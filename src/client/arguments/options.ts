@@ -218,6 +218,8 @@ export interface ClusterSettings {
   readonly gossipEveryMs: Millis
   readonly routing: 'client' | 'server'
   readonly timeout: Millis
+  /** True if the application has passed no `timeout`. A holder of an earlier release omits it. */
+  readonly isTimeoutElastic?: boolean
   /** Undefined without a home. `module` exports the home's settings, unless they were passed directly. */
   readonly home: { readonly module: string | undefined } | undefined
   readonly log: NonNullable<ClusterOptions['log']>
@@ -276,6 +278,7 @@ export function checkClusterOptions(options: ClusterOptions): ClusterSettings {
     gossipEveryMs: options.gossipEveryMs ?? 1_000,
     routing: options.routing ?? 'client',
     timeout: options.timeout ?? timeoutMsDefault,
+    isTimeoutElastic: options.timeout === undefined,
     home: homeOf(options),
     log: options.log ?? logToStandardError,
     defaults: checkProperties({}, base, nodes, diskless),

@@ -65,6 +65,8 @@ export interface AttachmentOptions {
   readonly decodedBytesMax?: number
   /** Defaults to the owning thread's setting, which a holder of version 0.1.0 does not have. */
   readonly timeout?: Millis
+  /** True if `timeout` is only the default of the attaching process. */
+  readonly isTimeoutElastic?: boolean | undefined
   /** Set if the thread can outlive the owning one. Its locks and snapshots then move to this attachment. */
   readonly activity?: Activity
   /**
@@ -127,6 +129,8 @@ export class Attachment {
       log,
       decodedBytesMax,
       timeout: options.timeout ?? welcome.settings.timeout ?? timeoutMsDefault,
+      isTimeoutElastic:
+        (options.timeout === undefined ? welcome.settings : options).isTimeoutElastic === true,
       routing: relay === undefined ? routing : 'server',
     }
     this.settings = settings

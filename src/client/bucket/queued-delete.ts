@@ -8,10 +8,10 @@ import { now } from '../../runtime/threads/clock.js'
 import type { KeyInput, RequestOptions, WriteResult } from '../api/api.js'
 import { copyKey } from '../arguments/call-arguments.js'
 import { isCatchingUp } from '../home/catching-up.js'
-import { QueuedWrite, timeLeftOf } from '../requests/queued-write.js'
+import { QueuedWrite } from '../requests/queued-write.js'
 import type { KeyQueue } from '../requests/write-queue.js'
 import type { Writes } from './parts.js'
-import { type FoundObject, readObject, readShared } from './read-object.js'
+import { type FoundObject, readForWrite, readShared } from './read-object.js'
 
 export class QueuedDelete<T> extends QueuedWrite<WriteResult<T>> {
   private readonly userKey: KeyInput
@@ -57,17 +57,13 @@ export class QueuedDelete<T> extends QueuedWrite<WriteResult<T>> {
     const { key, hash } = this.writes.locate(this.userKey)
     const needsMessages = this.isExplained || isCatchingUp(core.current, bucket.name)
     const found = needsMessages ? undefined : readShared(core, properties, keys.words)
-    const { shared, timeoutMs } = core.current
-    const reader = { requests: this.requests.admitted, shared, timeoutMs }
-    return (
-      found ?? readObject(reader, properties, hash, key, { timeout: timeLeftOf([this]), signal: this.signal })
-    )
+    return found ?? readForWrite(core, [this], properties, { key, hash }, this.signal)
   }
 
   private send({ object, fastest }: FoundObject, queue: KeyQueue): void {
     const { put, writes } = this
     const seen = { context: object && contextOf(object), coordinator: object === undefined ? 0 : fastest }
     const message = new ClientPut(writes.locate(this.userKey), put, put, seen, put)
-    this.resolve(this.requests.sendWrite(message, timeLeftOf([this]), this.signal, writes.reader, queue))
+    this.handOver(message, writes.reader, queue)
   }
 }

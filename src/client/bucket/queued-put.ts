@@ -5,10 +5,9 @@ import { RingspunError } from '../../base/errors.js'
 import type { Put, PutFailed, PutResponse } from '../../core/protocol/write.js'
 import { now } from '../../runtime/threads/clock.js'
 import type { RequestOptions } from '../api/api.js'
-import { timeoutOf } from '../arguments/option-checks.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { verbOf } from '../requests/failure.js'
-import { markUnsent, QueuedWrite, sendForAll, timeLeftOf } from '../requests/queued-write.js'
+import { markUnsent, QueuedWrite, sendForAll } from '../requests/queued-write.js'
 import type { WriteReader } from '../requests/requests.js'
 import type { KeyQueue } from '../requests/write-queue.js'
 import { type Merger, mergerFor } from './merge-puts.js'
@@ -28,12 +27,12 @@ export function sendPut<R>(
   core.current.pausedReads.finish()
   if (isOrdered && writes.find(key, hash) !== undefined)
     return new QueuedPut(core, put, waits, reader).reserve(isOrdered).begin()
-  const timeoutMs = timeoutOf(waits, core.current)
+  const deadline = requests.deadlineOf(waits, core.current)
   const { signal } = waits
   const refusal = requests.admit(put, signal)
   if (refusal !== undefined) return refusal
   const queue = isOrdered ? writes.create(key, hash).occupy() : undefined
-  return requests.sendWrite(put, timeoutMs, signal, reader, queue)
+  return requests.sendWrite(put, deadline, signal, reader, queue)
 }
 
 export class QueuedPut<R> extends QueuedWrite<R> {
@@ -66,10 +65,9 @@ export class QueuedPut<R> extends QueuedWrite<R> {
     else void QueuedPut.sendMerged(group, merger, queue).then(() => queue.release())
   }
 
-  /** Sends the put unmerged. The request takes over the timeout, the signal and the queue. */
   private sendAlone(queue: KeyQueue): void {
     if (!this.isLiveAt(now())) return queue.release()
-    this.resolve(this.requests.sendWrite(this.put, timeLeftOf([this]), this.signal, this.reader, queue))
+    this.handOver(this.put, this.reader, queue)
   }
 
   private static async sendMerged(

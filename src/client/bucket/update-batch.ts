@@ -15,10 +15,14 @@ import type { ContextToken, KeyInput } from '../api/api.js'
 import { traced } from '../cluster/diagnostics.js'
 import { isCatchingUp } from '../home/catching-up.js'
 import { isDecidedByHome } from '../home/exact/route.js'
+import { CallTicket } from '../requests/call-window.js'
+import { keyFailure } from '../requests/failure.js'
 import { pace } from '../requests/pace.js'
-import { markUnsent, type PutOutcome, sendForAll, timeLeftOf } from '../requests/queued-write.js'
+import { markUnsent, type PutOutcome, sendForAll } from '../requests/queued-write.js'
+import { shedError } from '../requests/refusals.js'
+import { StepDeadline } from '../requests/window/deadline.js'
 import type { KeyQueue } from '../requests/write-queue.js'
-import { type FoundObject, readObject, readUnconfirmed, valuesIn } from './read-object.js'
+import { type FoundObject, readForWrite, readUnconfirmed, valuesIn } from './read-object.js'
 import { type Invocation, UpdateCall, type Version } from './update.js'
 import { UpdateWaitlist } from './update-waitlist.js'
 
@@ -51,6 +55,7 @@ class UpdateBatch {
   /** The name of the bucket, for tracers. */
   readonly name: string
   private readonly waitlist: UpdateWaitlist
+  private readonly ticket: CallTicket
   private updates: Update[]
   private hasConflicted = false
   private wasStale = false
@@ -62,17 +67,29 @@ class UpdateBatch {
     this.name = first.writes.name
     this.waitlist = new UpdateWaitlist(first.writes.core.current.caches, first.hash)
     this.updates = [first]
+    const { key, how, requests } = first
+    const deadline = new StepDeadline(this.updates)
+    this.ticket = new CallTicket(
+      requests.calls,
+      { type: 'call', key, kind: how.w ?? 0, weight: 1 },
+      deadline,
+      () => shedError(deadline, (...failure) => keyFailure('update', key, ...failure)),
+    )
   }
 
   async run(): Promise<void> {
-    const { waitlist } = this
+    const { waitlist, ticket } = this
     try {
       // Updates that are called in the same tick share the first write. The pace keeps a loop of updates
       // that write nothing from blocking the event loop.
       await pace.resolve(undefined)
       this.gather()
+      // An update that has stepped aside has had its turn.
+      const turn = this.first.invocation === undefined ? ticket.enter() : undefined
+      if (turn !== undefined) await turn
       while (this.hasUpdates()) {
         if (!waitlist.isJoined && (this.hasConflicted || waitlist.isContested)) {
+          ticket.leave(false)
           await waitlist.waitUntilFirst(() => this.hasUpdates())
           // Later arrivals wait for the next batch, behind the other threads.
           this.gather()
@@ -82,6 +99,7 @@ class UpdateBatch {
     } catch (error) {
       for (const update of this.updates) update.failLike(error)
     } finally {
+      ticket.leave(false)
       waitlist.leave()
       this.queue.release()
     }
@@ -113,7 +131,7 @@ class UpdateBatch {
       let outcome = this.outcomeOf(update, input)
       while (outcome === undefined && !update.isSettled) {
         const until = Math.min(closesAt, (update.invocation as Invocation<unknown>).yieldsAt)
-        await update.waitForFunction(until)
+        await this.ticket.awaitFunction(update.waitForFunction(until))
         if (update.invocation?.outcome === undefined) break
         outcome = this.outcomeOf(update, input)
       }
@@ -192,6 +210,7 @@ class UpdateBatch {
       return
     }
     if (response === undefined) return
+    this.ticket.leave(response.type === 'put-answered')
     if (response.type === 'put-failed') return this.refused(writers, response)
     version.context = response.context
     version.isStored = true
@@ -254,11 +273,8 @@ class UpdateBatch {
   }
 
   private fetch(userKey: KeyInput): Promise<FoundObject> {
-    const { writes, requests } = this.first
-    const { key, hash } = writes.locate(userKey)
-    const { shared, timeoutMs } = writes.core.current
-    const reader = { requests: requests.admitted, shared, timeoutMs }
-    return readObject(reader, writes.bucket.properties, hash, key, { timeout: timeLeftOf(this.updates) })
+    const { writes } = this.first
+    return readForWrite(writes.core, this.updates, writes.bucket.properties, writes.locate(userKey))
   }
 }
 

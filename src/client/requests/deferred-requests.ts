@@ -89,7 +89,7 @@ export class DeferredRequests {
     // A request that ends lets the next write of its key start, which joins the list during this loop.
     for (const open of this.byBucket.get(bucket) ?? []) {
       if (!open.isDeferred || !isOpen(open)) continue
-      if (at >= open.envelope.deadline) expire(open)
+      if (at >= open.deadline.endsAt(at)) expire(open)
       else if (failure !== undefined) refuse(open, failure)
       else if (mustWait) remaining.push(open)
       else {

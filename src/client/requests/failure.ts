@@ -1,13 +1,21 @@
 // Recognizes a failed request, and builds its error. The message names the operation, the key and the reason,
 // and says whether a write may have taken effect.
 
-import { type ErrorCode, type ErrorDetails, errorTable, RingspunError } from '../../base/errors.js'
+import {
+  type ErrorCode,
+  type ErrorDetails,
+  errorTable,
+  RingspunError,
+  withRemedy,
+} from '../../base/errors.js'
 import { bucketOf } from '../../base/internal-key.js'
 import type { Key } from '../../base/units.js'
 import type { ClientMessage, Message } from '../../core/protocol/envelope.js'
 import type { Put } from '../../core/protocol/write.js'
 import { isLocked } from '../../core/versions/lock-version.js'
+import { now } from '../../runtime/threads/clock.js'
 import { splitKey } from '../arguments/keys.js'
+import type { Deadline } from './window/deadline.js'
 
 /** The number of characters of a key that a message shows. `details` contains the whole key. */
 const shownMax = 60
@@ -65,6 +73,20 @@ export function keyFailure(
   return new RingspunError(code, `${what}: ${withNotes(reason, notes)}`, { ...details, bucket, key })
 }
 
+const timeoutCodes: readonly ErrorCode[] = ['deadline', 'expired', 'overloaded']
+
+/** Names the cause if a call has run out of time because its own thread was blocked. */
+export function blamingPause(error: RingspunError, deadline: Deadline): RingspunError {
+  const { code, message, details, cause } = error
+  const blockedMs = timeoutCodes.includes(code) ? deadline.blockedMs(now()) : 0
+  if (blockedMs === 0) return error
+  const note = 'blockedMs' in details ? '' : `; this thread was blocked for ${blockedMs} ms during the call`
+  return withRemedy(
+    new RingspunError(code, message + note, { blockedMs, ...details }, cause),
+    `await your calls before long synchronous work, or let the event loop turn during it${error.outcome === 'refused' ? '' : `; ${errorTable[code].remedy}`}`,
+  )
+}
+
 function notesOf(details: ErrorDetails): string[] {
   const shown = Object.entries(details).filter(([name]) => !wordedDetails.includes(name))
   return shown.map(([name, value]) => `${name} ${String(value)}`)
@@ -119,6 +141,11 @@ function reasonOf(code: ErrorCode, { exists, changed, cleared, refused, number }
 
 export function failedWith(response: ClientMessage, code: ErrorCode): boolean {
   return 'code' in response && response.code === code
+}
+
+/** Whether the nodes have done the request's work. A failed condition is a result too. */
+export function isServed(response: ClientMessage): boolean {
+  return !('code' in response) || response.code === 'condition-failed'
 }
 
 export function meetsLock(message: ClientMessage): boolean {

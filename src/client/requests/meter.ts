@@ -30,6 +30,7 @@ export class Meter {
   /** The current sampling interval. It starts small, so that a thread's first gets are sampled more often. */
   private untimedMax = 0
   private readonly values: Float64Array
+  private readonly waiting = { requests: 0, calls: 0 }
   private readonly buckets = new Map<string, number>()
   /** The offset of the transaction counters, looked up on first use. */
   private transactions: number | undefined
@@ -105,8 +106,14 @@ export class Meter {
     this.counters.add(this.thread, 'requestsShed', 1)
   }
 
-  setWaiting(requests: number): void {
-    this.counters.set(this.thread, 'requestsWaiting', requests)
+  setWindow(limit: number, stalledLanes: number): void {
+    this.counters.set(this.thread, 'windowLimit', Math.floor(limit))
+    this.counters.set(this.thread, 'stalledLanes', stalledLanes)
+  }
+
+  setWaiting(window: 'requests' | 'calls', count: number): void {
+    this.waiting[window] = count
+    this.counters.set(this.thread, 'requestsWaiting', this.waiting.requests + this.waiting.calls)
   }
 }
 

@@ -3,10 +3,12 @@
 import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
 import { bucketOf } from '../../base/internal-key.js'
 import type { Millis, NodeId, RequestId } from '../../base/units.js'
-import type { ClientMessage, Envelope } from '../../core/protocol/envelope.js'
+import type { ClientMessage, Envelope, Message } from '../../core/protocol/envelope.js'
 import type { Put, PutFailed } from '../../core/protocol/write.js'
-import { failureOf, rejectedWithStack } from './failure.js'
+import { blamingPause, failureOf, rejectedWithStack } from './failure.js'
 import type { Meter } from './meter.js'
+import { shedError } from './refusals.js'
+import type { Deadline } from './window/deadline.js'
 import type { Place } from './window/lane.js'
 import { countedBytes, isDataRequest } from './window/lanes.js'
 import type { KeyQueue } from './write-queue.js'
@@ -28,7 +30,7 @@ export interface WriteReader<R> {
   /** Turns a refusal that the caller expects into a result. If it returns undefined, the write fails. */
   readonly onRefusal?: ((failure: PutFailed) => R | undefined) | undefined
   /** Called just before the write is sent. If it returns false, the write resolves to undefined unsent. */
-  readonly isWanted?: (() => boolean) | undefined
+  readonly isWanted?: ((sentUntil: Millis) => boolean) | undefined
 }
 
 /** The requests that change nothing, and are therefore safe to resend. */
@@ -58,11 +60,13 @@ export class OpenRequest {
   /** True for the replicator's requests, which pass the readiness gate. */
   isBackground = false
   /** The request's place in the send window, if it is subject to flow control. */
-  place: Place<OpenRequest> | undefined
+  place: Place | undefined
   /** True if the request was one of the first few, which the window lets pass without a place. */
   isExempt = false
   /** The result of `RequestObserver.started`. */
   slot = 0
+  /** The total of the thread's pauses when the envelope got its deadline. */
+  pausedBefore: Millis = 0
 
   constructor(
     readonly resolve: (result: never) => void,
@@ -71,7 +75,13 @@ export class OpenRequest {
     public envelope: Envelope,
     readonly signal: AbortSignal | undefined,
     readonly begunAt: Millis,
+    /** The deadline of the call. The envelope has the time at which it stood when the request was sent. */
+    readonly deadline: Deadline,
   ) {}
+
+  get message(): Message {
+    return this.envelope.message
+  }
 
   get id(): RequestId {
     return this.envelope.request
@@ -147,6 +157,14 @@ export class OpenRequest {
     if (this.isAbandoned) return
     const { message } = this.envelope
     meter.ended(message, this.begunAt, code)
-    this.resolve(rejectedWithStack(() => failureOf(message, code, details, reason)) as never)
+    this.resolve(
+      rejectedWithStack(() =>
+        blamingPause(failureOf(message, code, details, reason), this.deadline),
+      ) as never,
+    )
+  }
+
+  rejectAsShed(): void {
+    this.reject(shedError(this.deadline, (...failure) => failureOf(this.message, ...failure)))
   }
 }

@@ -1,19 +1,27 @@
 // The table of one thread's requests in flight, by ID. It removes those whose response is overdue, and
-// those that have waited for too long in the send window.
+// drives the ticks of the send window.
 
 import { randomBytes } from 'node:crypto'
 import { NumberMap } from '../../base/number-map.js'
 import type { Millis, RequestId } from '../../base/units.js'
-import type { Envelope } from '../../core/protocol/envelope.js'
+import type { Address } from '../../core/protocol/address.js'
+import {
+  type ClientMessage,
+  type Envelope,
+  type Message,
+  PlainEnvelope,
+} from '../../core/protocol/envelope.js'
 import { outcomeWaitMs } from '../../core/protocol/write.js'
-import { clearInterval, now, setInterval } from '../../runtime/threads/clock.js'
-import type { OpenRequest } from './open-request.js'
+import { now } from '../../runtime/threads/clock.js'
+import { failedWith } from './failure.js'
+import { OpenRequest, type ResponseReader } from './open-request.js'
+import { Ticker } from './ticker.js'
+import { CallDeadline, type Deadlines, StepDeadline, type Timeout } from './window/deadline.js'
+import { tickMs } from './window/pause-clock.js'
 import type { SendWindow } from './window/send-window.js'
-import { tickMs } from './window/window-limit.js'
 
 /** The gateway responds by the deadline. If there is no response this long afterwards, the request fails. */
 export const graceMs = 200
-const sweepMs = tickMs
 
 export interface RequestObserver {
   /** Called before a request is sent. The result is passed to `ended`. */
@@ -21,22 +29,33 @@ export interface RequestObserver {
   ended(slot: number): void
 }
 
+interface SweepPorts {
+  readonly overdue: (open: OpenRequest) => void
+  /** Called on each sweep with the requests that have taken longer than `outcomeWaitMs`, if any. */
+  readonly late: (late: readonly OpenRequest[]) => void
+  /** Whether calls without a request are waiting. Their deadlines need the ticks too. */
+  readonly hasOtherCalls: () => boolean
+}
+
 export class OpenRequests {
   private readonly byId = new NumberMap<OpenRequest>()
+  /** The number of the replicator's requests. */
+  background = 0
   private abandoned = 0
   /** The first ID is random, so that no late response to an earlier user of this thread number matches. */
   private last: RequestId = randomBytes(4).readUInt32LE(0)
-  private timer: NodeJS.Timeout | undefined
-  private sweptAt: Millis = 0
+  readonly ticker: Ticker
   private mayReceiveFirst = false
 
   constructor(
+    private readonly self: Address<'client'>,
     private readonly observer: RequestObserver | undefined,
     private readonly window: SendWindow<OpenRequest>,
-    private readonly onOverdue: (open: OpenRequest) => void,
-    /** Called on each sweep with the requests that have taken longer than `outcomeWaitMs`, if any. */
-    private readonly onLate: (late: readonly OpenRequest[]) => void,
-  ) {}
+    private readonly deadlines: Deadlines,
+    private readonly ports: SweepPorts,
+  ) {
+    this.ticker = new Ticker(deadlines.pauses, () => this.sweep())
+  }
 
   get size(): number {
     return this.byId.size
@@ -62,12 +81,67 @@ export class OpenRequests {
     return this.byId.all()
   }
 
+  create(
+    to: Address,
+    message: Message,
+    timeout: Timeout,
+    signal: AbortSignal | undefined,
+    read: ResponseReader<never, unknown>,
+    resolve: (result: never) => void,
+    reject: (error: unknown) => void,
+  ): OpenRequest {
+    const at = now()
+    const deadline =
+      typeof timeout === 'number' ? new CallDeadline(this.deadlines, timeout, false, at) : timeout
+    const envelope = new PlainEnvelope(to, this.self, this.nextId(), deadline.endsAt(at), message)
+    const open = new OpenRequest(resolve, reject, read, envelope, signal, at, deadline)
+    open.pausedBefore = this.deadlines.pauses.pausedMs(at)
+    return open
+  }
+
   add(open: OpenRequest): void {
     if (this.observer !== undefined) open.slot = this.observer.started(open.envelope)
     this.byId.set(open.id, open)
-    if (this.timer !== undefined) return
-    this.sweptAt = now()
-    this.timer = setInterval(this.sweep.bind(this), sweepMs).unref()
+    if (open.isBackground) this.background++
+    this.ticker.start()
+  }
+
+  /** Returns the envelope's deadline, plus the thread's later pauses if the call's deadline allows that. */
+  dueAt({ envelope, deadline, pausedBefore }: OpenRequest, at: Millis): Millis {
+    const pausedMs = this.deadlines.pauses.pausedMs(at) - pausedBefore
+    if (pausedMs < tickMs) return envelope.deadline
+    return Math.max(envelope.deadline, Math.min(envelope.deadline + pausedMs, deadline.endsAt(at)))
+  }
+
+  /** Gives a request that has had no effect the current deadline of its call. */
+  setDeadline(open: OpenRequest, to = open.envelope.to): void {
+    const at = now()
+    const { from, request, message } = open.envelope
+    open.envelope = new PlainEnvelope(to, from, request, open.deadline.endsAt(at), message)
+    open.pausedBefore = this.deadlines.pauses.pausedMs(at)
+  }
+
+  /**
+   * Also publishes the new deadline, because the owning thread stops waiting for a request at the old one.
+   */
+  renew(open: OpenRequest, to = open.envelope.to): void {
+    const { deadline } = open.envelope
+    this.setDeadline(open, to)
+    if (open.envelope.deadline > deadline) this.observer?.ended(this.observer.started(open.envelope))
+  }
+
+  /** Whether a pause has given the request a later deadline, which has not passed. */
+  mayRenew(open: OpenRequest, at: Millis): boolean {
+    return this.dueAt(open, at) > Math.max(at, open.envelope.deadline) && !open.isAbandoned
+  }
+
+  /** A read can be repeated only as a step of a write, whose queue holds back the key's later writes. */
+  hasExpiredInPause(open: OpenRequest, response: ClientMessage): boolean {
+    const isStep = open.isRepeatable && open.deadline instanceof StepDeadline
+    const hasExpired = failedWith(response, 'expired')
+      ? isStep || open.isWrite
+      : isStep && failedWith(response, 'deadline')
+    return hasExpired && this.mayRenew(open, now())
   }
 
   abandon(open: OpenRequest): void {
@@ -79,6 +153,7 @@ export class OpenRequests {
   /** Removes a request that has ended, which lets the next write of its key start. */
   remove(id: RequestId): OpenRequest | undefined {
     const open = this.detach(id)
+    open?.deadline.end(false)
     open?.queue?.release()
     return open
   }
@@ -90,42 +165,29 @@ export class OpenRequests {
     this.byId.delete(id)
     this.observer?.ended(open.slot)
     open.unsubscribe?.()
+    if (open.isBackground) this.background--
     if (open.isAbandoned) this.abandoned--
-    this.leaveWindow(open)
+    this.window.leave(open)
     return open
   }
 
-  leaveWindow(open: OpenRequest): void {
-    if (open.place !== undefined) this.window.leave(open.place)
-    else if (open.isExempt) this.window.endExemption()
-    open.place = undefined
-    open.isExempt = false
-  }
-
-  stopSweeping(): void {
-    clearInterval(this.timer)
-    this.timer = undefined
-  }
-
   private sweep(): void {
-    this.window.tick()
-    // An idle process must not be woken.
-    if (this.size === 0) return this.stopSweeping()
     const at = now()
-    const isLate = at > this.sweptAt + 2 * sweepMs
-    this.sweptAt = at
+    const isLate = at > this.deadlines.pauses.tickedAt + 2 * tickMs
+    this.window.tick()
+    if (this.size === 0 && !this.ports.hasOtherCalls()) return this.ticker.stop()
     this.mayReceiveFirst = isLate && !this.mayReceiveFirst
     // This thread was blocked, so responses may be waiting in its mailboxes. Receive them before failing any
     // request.
     if (this.mayReceiveFirst) return
     const late: OpenRequest[] = []
     for (const open of this.all()) {
-      if (open.place?.state === 'waiting') this.window.shedIfLate(open.place, at)
-      else if (at >= open.envelope.deadline + graceMs) {
+      if (open.place?.state === 'waiting') continue
+      if (at >= this.dueAt(open, at) + graceMs) {
         this.remove(open.id)
-        this.onOverdue(open)
+        this.ports.overdue(open)
       } else if (at >= open.begunAt + outcomeWaitMs) late.push(open)
     }
-    if (late.length > 0) this.onLate(late)
+    if (late.length > 0) this.ports.late(late)
   }
 }

@@ -3,19 +3,19 @@
 // Invariant: a call that fails before it is marked as sent has no effect, and its error says so.
 
 import { onAbort } from '../../base/abort.js'
-import { type ErrorCode, type ErrorDetails, RingspunError } from '../../base/errors.js'
+import { type ErrorCode, type ErrorDetails, RingspunError, withRemedy } from '../../base/errors.js'
 import { bucketOf } from '../../base/internal-key.js'
 import { timeLeft } from '../../base/retry.js'
 import type { Key, Millis } from '../../base/units.js'
 import type { Put, PutFailed, PutResponse } from '../../core/protocol/write.js'
 import { clearTimeout, now, setTimeout, threadClock } from '../../runtime/threads/clock.js'
 import type { RequestOptions } from '../api/api.js'
-import { timeoutOf } from '../arguments/option-checks.js'
 import type { ClusterCore } from '../cluster/core.js'
-import { keyFailure, rejectedWithStack } from './failure.js'
+import { blamingPause, keyFailure, rejectedWithStack } from './failure.js'
 import { graceMs } from './open-requests.js'
 import { isShed, withoutStack } from './refusals.js'
 import type { Requests, WriteReader } from './requests.js'
+import { type CallDeadline, StepDeadline } from './window/deadline.js'
 import { KeyQueue, type Waiter } from './write-queue.js'
 
 const ignore = () => {}
@@ -26,14 +26,15 @@ export abstract class QueuedWrite<R> implements Waiter {
   readonly key: Key
   readonly hash: number
   readonly signal: AbortSignal | undefined
+  readonly deadline: CallDeadline
   isReady = false
   isSettled = false
-  begunAt: Millis = 0
   /** The deadline of the request that carries this call; 0 while there is none. */
   sentUntil: Millis = 0
   /** Called when the call settles, for code that is waiting on its behalf. */
   onSettled: (() => void) | undefined
-  private readonly timeoutMs: Millis
+  /** True once a request has taken over the deadline. */
+  private isHandedOver = false
   private queue: KeyQueue | undefined
   private timer: NodeJS.Timeout | undefined
   private unsubscribe: (() => void) | undefined
@@ -43,7 +44,7 @@ export abstract class QueuedWrite<R> implements Waiter {
     this.requests = current.requests
     this.key = key
     this.hash = hash
-    this.timeoutMs = timeoutOf(waits, current)
+    this.deadline = current.requests.deadlineOf(waits, current)
     this.signal = waits.signal
   }
 
@@ -53,8 +54,8 @@ export abstract class QueuedWrite<R> implements Waiter {
   /** The request that the metrics count if the call fails without being sent. */
   protected abstract get counted(): Put | undefined
 
-  get deadline(): Millis {
-    return this.begunAt + this.timeoutMs
+  get begunAt(): Millis {
+    return this.deadline.begunAt
   }
 
   get isSent(): boolean {
@@ -65,10 +66,15 @@ export abstract class QueuedWrite<R> implements Waiter {
   reserve(isOrdered: boolean): this {
     const { key, hash } = this
     const { writes } = this.requests
-    this.queue = isOrdered
-      ? (writes.find(key, hash) ?? writes.create(key, hash))
-      : new KeyQueue(undefined, key, hash)
+    const occupied = isOrdered ? writes.find(key, hash) : undefined
+    this.queue = occupied ?? (isOrdered ? writes.create(key, hash) : new KeyQueue(undefined, key, hash))
     this.queue.add(this)
+    return occupied === undefined ? this : this.startWaiting()
+  }
+
+  /** Counts the write toward the backlog of its bucket. */
+  startWaiting(): this {
+    this.deadline.startWaiting(this.key, this.begunAt)
     return this
   }
 
@@ -83,12 +89,12 @@ export abstract class QueuedWrite<R> implements Waiter {
     const promise = new Promise<R>((resolve) => {
       this.settle = resolve
     })
-    this.begunAt = now()
+    this.deadline.restart()
     if (prerequisite === undefined) this.markReady()
     else prerequisite.then(this.markReady.bind(this), this.failLike.bind(this))
     if (this.isSettled) return promise
     this.requests.writes.pending.add(this)
-    this.timer = setTimeout(() => this.timedOut(), this.timeoutMs)
+    this.timer = setTimeout(() => this.checkDeadline(), this.deadline.timeoutMs)
     this.unsubscribe = this.signal && onAbort(this.signal, () => this.aborted())
     return promise
   }
@@ -125,8 +131,14 @@ export abstract class QueuedWrite<R> implements Waiter {
     this.queue.resume()
   }
 
+  /** Sends the write as a request of its own, which takes over the deadline, the signal and the queue. */
+  protected handOver(put: Put, reader: WriteReader<R>, queue: KeyQueue): void {
+    this.isHandedOver = true
+    this.resolve(this.requests.sendWrite(put, this.deadline, this.signal, reader, queue))
+  }
+
   resolve(result: R | Promise<R>): void {
-    if (this.end()) this.settle(result)
+    if (this.end(true)) this.settle(result)
   }
 
   reject(error: unknown): void {
@@ -134,22 +146,22 @@ export abstract class QueuedWrite<R> implements Waiter {
   }
 
   fail(code: ErrorCode, details?: ErrorDetails, reason?: string): void {
-    if (this.end())
-      this.settle(rejectedWithStack(() => keyFailure(this.verb, this.key, code, details, reason)))
+    const create = () => blamingPause(keyFailure(this.verb, this.key, code, details, reason), this.deadline)
+    if (this.end(code === 'condition-failed')) this.settle(rejectedWithStack(create))
   }
 
   /** Fails with a private copy of an error that several calls share. */
   failLike(error: unknown): void {
     if (!(error instanceof RingspunError)) return this.reject(error)
-    const { code, message, details, cause } = error
-    const copy = () => new RingspunError(code, message, details, cause)
+    const { code, message, details, cause, remedy } = error
+    const copy = () => withRemedy(new RingspunError(code, message, details, cause), remedy)
     if (isShed(error)) this.reject(withoutStack(copy))
     else if (this.end()) this.settle(rejectedWithStack(copy))
   }
 
   /** Returns whether the call is still wanted. It fails the call if its timer is overdue. */
   isLiveAt(at: Millis): boolean {
-    if (!this.isSettled && at >= this.deadline) this.timedOut()
+    if (!this.isSettled && at >= this.deadline.endsAt(at)) this.timedOut()
     return !this.isSettled
   }
 
@@ -158,12 +170,19 @@ export abstract class QueuedWrite<R> implements Waiter {
     return 'the timeout passed while the write was waiting for earlier writes'
   }
 
+  private checkDeadline(): void {
+    const at = now()
+    const endsAt = this.deadline.endsAt(at)
+    if (at >= endsAt) this.timedOut()
+    else this.timer = setTimeout(() => this.checkDeadline(), timeLeft(threadClock, endsAt))
+  }
+
   private timedOut(): void {
     const catchUp = this.isSent ? undefined : this.requests.catchUpOf(bucketOf(this.key))
     if (catchUp !== undefined) this.interrupt('home-not-ready', catchUp)
     else if (!this.isSent) this.interrupt('expired', this.lateReason)
     // Otherwise the request ends at about the same time, and knows more about the outcome.
-    else if (this.sentUntil > this.deadline + graceMs)
+    else if (this.sentUntil > this.deadline.endsAt(now()) + graceMs)
       this.fail('deadline', {}, 'no response before the deadline')
   }
 
@@ -178,9 +197,10 @@ export abstract class QueuedWrite<R> implements Waiter {
     this.fail(code, {}, reason)
   }
 
-  private end(): boolean {
+  private end(isSuccess = false): boolean {
     if (this.isSettled) return false
     this.isSettled = true
+    if (!this.isHandedOver) this.deadline.end(isSuccess)
     clearTimeout(this.timer)
     this.unsubscribe?.()
     this.requests.writes.pending.delete(this)
@@ -190,13 +210,6 @@ export abstract class QueuedWrite<R> implements Waiter {
     if (!this.isReady) this.queue?.resume()
     return true
   }
-}
-
-/** Returns the time until the last of these calls times out. */
-export function timeLeftOf(calls: readonly { readonly deadline: Millis }[]): Millis {
-  let latest = 0
-  for (const { deadline } of calls) latest = Math.max(latest, deadline)
-  return timeLeft(threadClock, latest)
 }
 
 type Caller = Pick<QueuedWrite<unknown>, 'requests' | 'deadline' | 'sentUntil' | 'isLiveAt'>
@@ -214,23 +227,23 @@ const outcomeReader: WriteReader<PutOutcome> = {
  * effect.
  */
 export function sendForAll(calls: readonly Caller[], put: Put): Promise<PutOutcome | undefined> {
-  const areLive = (at: Millis) => calls.every((call) => call.isLiveAt(at))
-  const begunAt = now()
-  if (!areLive(begunAt)) return Promise.resolve(undefined)
-  const timeoutMs = timeLeftOf(calls)
-  const isWanted = () => {
-    if (!areLive(now())) return false
-    for (const call of calls) call.sentUntil = begunAt + timeoutMs
+  if (!markUnsent(calls)) return Promise.resolve(undefined)
+  const isWanted = (sentUntil: Millis) => {
+    if (!markUnsent(calls)) return false
+    for (const call of calls) call.sentUntil = sentUntil
     return true
   }
-  return (calls[0] as Caller).requests.sendWrite(put, timeoutMs, undefined, { ...outcomeReader, isWanted })
+  const { requests } = calls[0] as Caller
+  return requests.sendWrite(put, new StepDeadline(calls), undefined, { ...outcomeReader, isWanted })
 }
 
-/** Marks calls as unsent after their request was refused, so that they can be retried. */
-export function markUnsent(calls: readonly Caller[]): void {
+/** Marks calls that have had no effect as unsent, and fails all late ones. Returns whether all are live. */
+export function markUnsent(calls: readonly Caller[]): boolean {
   const at = now()
+  let areLive = true
   for (const call of calls) {
     call.sentUntil = 0
-    call.isLiveAt(at)
+    if (!call.isLiveAt(at)) areLive = false
   }
+  return areLive
 }

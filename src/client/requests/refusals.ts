@@ -2,11 +2,11 @@
 //
 // Invariant: shedding a request costs less than sending it would, or an overload would feed on itself.
 
-import { RingspunError } from '../../base/errors.js'
+import { type ErrorCode, type ErrorDetails, RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
-import type { Message } from '../../core/protocol/envelope.js'
-import { failureOf } from './failure.js'
+import { blamingPause } from './failure.js'
 import { pace } from './pace.js'
+import type { Deadline } from './window/deadline.js'
 
 export function abortOf(signal: AbortSignal | undefined): RingspunError | undefined {
   if (!signal?.aborted) return undefined
@@ -14,9 +14,12 @@ export function abortOf(signal: AbortSignal | undefined): RingspunError | undefi
 }
 
 /** The error for a request that could not be sent in time (window/send-window.ts). */
-export function shedError(message: Message): RingspunError {
+export function shedError(
+  deadline: Deadline,
+  create: (code: ErrorCode, details: ErrorDetails, reason: string) => RingspunError,
+): RingspunError {
   const reason = 'earlier requests take too long for this one to finish within its timeout'
-  return withoutStack(() => failureOf(message, 'overloaded', { shed: true }, reason))
+  return withoutStack(() => blamingPause(create('overloaded', { shed: true }, reason), deadline))
 }
 
 /** The error for a request beyond `requestsInFlightMax`. */

@@ -3,31 +3,33 @@
 //
 // Invariant: a request is rejected only after the event loop has turned, so no retry loop can block it.
 
-import type { OpenRequest } from './open-request.js'
 import { pace } from './pace.js'
-import { shedError } from './refusals.js'
+
+interface Shed {
+  rejectAsShed(): void
+}
 
 /** How many of the requests that have waited are rejected per turn of the event loop. */
 const expiredPerTurn = 1_024
 
 export class ShedRequests {
-  private refused: OpenRequest[] = []
-  private readonly expired: OpenRequest[] = []
+  private refused: Shed[] = []
+  private readonly expired: Shed[] = []
 
   get size(): number {
     return this.refused.length + this.expired.length
   }
 
   /** Those that were refused on arrival are all rejected in the next turn, or they would pile up. */
-  add(open: OpenRequest, hasWaited: boolean): void {
+  add(request: Shed, hasWaited: boolean): void {
     if (this.size === 0) void pace.nextTurn().then(this.rejectSome)
-    ;(hasWaited ? this.expired : this.refused).push(open)
+    ;(hasWaited ? this.expired : this.refused).push(request)
   }
 
   private readonly rejectSome = (): void => {
     const due = this.expired.splice(0, expiredPerTurn).concat(this.refused)
     this.refused = []
-    for (const open of due) open.reject(shedError(open.envelope.message))
+    for (const request of due) request.rejectAsShed()
     if (this.size > 0) void pace.nextTurn().then(this.rejectSome)
   }
 }

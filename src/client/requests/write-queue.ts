@@ -30,6 +30,8 @@ export class KeyQueue {
   onAdded: ((write: Waiter) => void) | undefined
   private waiting: Waiter[] | undefined
   private head = 0
+  /** The writes that were put back, in reverse order. They go before those in `waiting`. */
+  private returned: Waiter[] | undefined
   private isBusy = false
 
   /** A queue without an owner serves a single write that needs no order. */
@@ -53,7 +55,9 @@ export class KeyQueue {
 
   /** The first write that is still waiting. */
   peek(): Waiter | undefined {
-    const { waiting } = this
+    const { waiting, returned } = this
+    while (returned?.at(-1)?.isSettled === true) returned.pop()
+    if (returned !== undefined && returned.length > 0) return returned.at(-1)
     if (waiting === undefined) return undefined
     while (waiting[this.head]?.isSettled === true) this.head++
     if (this.head === waiting.length || (this.head >= compactAt && 2 * this.head >= waiting.length)) {
@@ -63,18 +67,22 @@ export class KeyQueue {
     return waiting[this.head]
   }
 
+  private removeFirst(): void {
+    if (this.returned?.pop() === undefined) this.head++
+  }
+
   /** Moves waiting writes to `group` for as long as they are ready and `accepts` them. */
   takeWhile<W extends Waiter>(group: W[], accepts: (write: Waiter) => boolean): void {
     for (let write = this.peek(); write?.isReady === true && accepts(write); write = this.peek()) {
-      this.head++
+      this.removeFirst()
       group.push(write as W)
     }
   }
 
   /** Returns writes that were taken, and had no effect, to the head of the queue. */
   putBack(writes: readonly Waiter[]): void {
-    this.waiting = writes.concat(this.waiting?.slice(this.head) ?? [])
-    this.head = 0
+    this.returned ??= []
+    for (const write of writes.toReversed()) this.returned.push(write)
   }
 
   /** Lets the next write start, in a microtask because the dispatcher is running when a response arrives. */
@@ -97,7 +105,7 @@ export class KeyQueue {
     this.isBusy = first?.isReady === true
     if (first === undefined) this.owner?.remove(this)
     else if (this.isBusy) {
-      this.head++
+      this.removeFirst()
       first.start(this)
     }
   }
@@ -107,6 +115,8 @@ export class KeyQueue {
 export class WriteQueues {
   /** The writes that were admitted and have not settled. They count as requests in flight. */
   readonly pending = new Set<Waiter>()
+  /** The number of writes that the nodes have served. A shutdown keeps waiting while it rises. */
+  acknowledged = 0
   private readonly queues = new NumberMap<KeyQueue>()
 
   find(key: Key, hash: number): KeyQueue | undefined {

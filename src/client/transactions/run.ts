@@ -3,17 +3,30 @@
 
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
-import type { Millis } from '../../base/units.js'
-import { clearTimeout, setTimeout } from '../../runtime/threads/clock.js'
+import type { Key, Millis } from '../../base/units.js'
+import { clearTimeout, now, setTimeout } from '../../runtime/threads/clock.js'
 import { within } from '../../runtime/threads/within.js'
-import { Transaction, type TransactionCall, type TransactionOutcome } from '../../transactions/transaction.js'
+import {
+  Transaction,
+  type TransactionCall,
+  type TransactionOutcome,
+  type Versions,
+} from '../../transactions/transaction.js'
 import type { ClusterCore } from '../cluster/core.js'
+import { CallTicket } from '../requests/call-window.js'
+import { blamingPause } from '../requests/failure.js'
 import { pace } from '../requests/pace.js'
+import { shedError } from '../requests/refusals.js'
+import type { Deadline } from '../requests/window/deadline.js'
 import { transactionsOf } from './ports.js'
+
+export type ClientTransaction = Omit<TransactionCall, 'deadline' | 'admission'> & {
+  readonly deadline: Deadline
+}
 
 export async function runTransaction(
   core: ClusterCore,
-  call: TransactionCall,
+  call: ClientTransaction,
   signal: AbortSignal | undefined,
 ): Promise<TransactionOutcome> {
   const shared = transactionsOf(core)
@@ -27,14 +40,20 @@ export async function runTransaction(
     })
   }
   const delay = new CloseDelay(core)
-  const transaction = new Transaction(shared, {
-    ...call,
-    change: (versions, keys) => {
-      const returned = call.change(versions, keys)
-      return returned instanceof Promise ? delay.awaitFunction(returned) : returned
+  const transaction = new Transaction(shared, new RunningCall(core, call, delay))
+  const running = transaction.run().then(
+    (outcome) => {
+      delay.end()
+      call.deadline.end(true)
+      return outcome
     },
-  })
-  const running = transaction.run().finally(() => delay.end())
+    (error: unknown) => {
+      delay.end()
+      // An exception of the application's function is a result too.
+      call.deadline.end(!(error instanceof RingspunError))
+      throw error instanceof RingspunError ? blamingPause(error, call.deadline) : error
+    },
+  )
   const aborted = () =>
     transaction.cancel()
       ? new RingspunError('aborted', 'the signal was aborted before the transaction committed (no effect)')
@@ -42,6 +61,53 @@ export async function runTransaction(
   const outcome = await (signal ? within(running, { signal, aborted }) : running)
   // A transaction that only reads shared memory never waits, and a loop of them would block the event loop.
   return outcome.result === 'committed' ? outcome : pace.resolve(outcome)
+}
+
+/** A transaction locks and unlocks each key. */
+const writesPerKey = 2
+/** The lanes of updates are numbered by their quorum. */
+const transactionKind = -1
+
+/** Connects a transaction to its deadline and to the thread's window for calls. */
+class RunningCall implements TransactionCall {
+  readonly keys: TransactionCall['keys']
+  readonly id: TransactionCall['id']
+  readonly note: TransactionCall['note']
+  readonly admission: CallTicket
+
+  constructor(
+    core: ClusterCore,
+    private readonly call: ClientTransaction,
+    private readonly delay: CloseDelay,
+  ) {
+    this.keys = call.keys
+    this.id = call.id
+    this.note = call.note
+    const keys = call.keys()
+    const whole = {
+      type: 'call',
+      key: keys[0] as Key,
+      kind: transactionKind,
+      weight: writesPerKey * keys.length,
+    } as const
+    this.admission = new CallTicket(core.current.requests.calls, whole, call.deadline, () =>
+      shedError(
+        call.deadline,
+        (code, details, reason) => new RingspunError(code, `transaction: ${reason} (no effect)`, details),
+      ),
+    )
+  }
+
+  get deadline(): Millis {
+    return this.call.deadline.endsAt(now())
+  }
+
+  change(versions: Versions, keys: readonly Key[]): ReturnType<TransactionCall['change']> {
+    const returned = this.call.change(versions, keys)
+    return returned instanceof Promise
+      ? this.delay.awaitFunction(this.admission.awaitFunction(returned))
+      : returned
+  }
 }
 
 /** How long a shutdown waits for the application's function, which may itself be waiting for the shutdown. */

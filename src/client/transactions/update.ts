@@ -8,7 +8,7 @@ import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Key, Millis } from '../../base/units.js'
 import type { StoredObject } from '../../core/versions/object.js'
-import { now, wall } from '../../runtime/threads/clock.js'
+import { wall } from '../../runtime/threads/clock.js'
 import { holdsDataType, isLive, type Value, valueIn } from '../../transactions/exact-keys.js'
 import type { Writes } from '../../transactions/records.js'
 import type { TransactionCall, TransactionOutcome, Versions } from '../../transactions/transaction.js'
@@ -22,16 +22,16 @@ import {
   noOptions,
   requestShape,
   satisfying,
-  timeoutOf,
 } from '../arguments/option-checks.js'
 import { ClusterBucket } from '../bucket/bucket.js'
 import { expiryShape, valueChange } from '../bucket/change.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { explainTransaction } from '../requests/explain.js'
 import { keyFailure } from '../requests/failure.js'
+import type { CallDeadline } from '../requests/window/deadline.js'
 import { decodeValue, encodeValue } from '../values/codec.js'
 import type { TransactionOptions, TransactionResult, TransactionWrite, TransactionWrites } from './api.js'
-import { runTransaction } from './run.js'
+import { type ClientTransaction, runTransaction } from './run.js'
 
 export type TransactionBody = (values: unknown[], writes: TransactionWrites) => unknown
 
@@ -131,7 +131,7 @@ function checkLimit(what: string, size: number, limit: number): void {
 
 class Update {
   private readonly id: string | undefined
-  private readonly timeoutMs: Millis
+  private readonly deadline: CallDeadline
   private readonly signal: AbortSignal | undefined
   /** The keys and the writes of the function's last run. */
   private keys: readonly Key[] = []
@@ -144,17 +144,18 @@ class Update {
     options: TransactionOptions,
   ) {
     this.id = options.id === undefined ? undefined : keyText(options.id)
-    this.timeoutMs = timeoutOf(options, core.current)
+    this.deadline = core.current.requests.deadlineOf(options, core.current)
     this.signal = options.signal
   }
 
   async run(note: TransactionCall['note']): Promise<TransactionResult<unknown[]>> {
     const { core, members, id } = this
-    const begunAt = now()
-    const call: TransactionCall = {
+    this.deadline.restart()
+    const { begunAt } = this.deadline
+    const call: ClientTransaction = {
       keys: () => members.map(({ bucket, text }) => (bucket.prefix + text) as Key),
       change: (versions, keys) => this.invoke(versions, keys),
-      deadline: begunAt + this.timeoutMs,
+      deadline: this.deadline,
       id,
       note,
     }

@@ -1,11 +1,13 @@
 // Passes the simulated client's requests through the real send window, as client/requests/requests.ts does.
 
 import type { Millis, RequestId } from '../../base/units.js'
-import type { Place, WindowedRequest } from '../../client/requests/window/lane.js'
+import { isServed } from '../../client/requests/failure.js'
+import { CallDeadline, Deadlines } from '../../client/requests/window/deadline.js'
+import type { WindowedRequest } from '../../client/requests/window/lane.js'
 import { isDataRequest } from '../../client/requests/window/lanes.js'
+import { tickMs } from '../../client/requests/window/pause-clock.js'
 import { SendWindow } from '../../client/requests/window/send-window.js'
-import { tickMs } from '../../client/requests/window/window-limit.js'
-import type { Envelope, Message } from '../../core/protocol/envelope.js'
+import type { ClientMessage, Envelope, Message } from '../../core/protocol/envelope.js'
 import { refusalOf } from '../../core/protocol/roles.js'
 import type { Ring } from '../../core/ring/ring.js'
 
@@ -17,37 +19,48 @@ interface ClientWindowPorts {
   readonly respond: (response: Envelope) => void
 }
 
+interface SimulatedRequest extends WindowedRequest {
+  readonly envelope: Envelope
+}
+
 export class ClientWindow {
-  private readonly window: SendWindow<WindowedRequest>
-  private readonly places = new Map<RequestId, Place<WindowedRequest>>()
+  private readonly deadlines: Deadlines
+  private readonly window: SendWindow<SimulatedRequest>
+  private readonly requests = new Map<RequestId, SimulatedRequest>()
   private isTicking = false
 
   constructor(private readonly ports: ClientWindowPorts) {
-    this.window = new SendWindow({
+    this.deadlines = new Deadlines(ports.now)
+    this.window = new SendWindow<SimulatedRequest>(this.deadlines.pauses, {
       now: ports.now,
       ring: ports.ring,
       defer: (run) => ports.schedule(0, run),
-      send: ({ envelope }) => ports.send(envelope),
+      send: ({ envelope, deadline }, hasWaited) =>
+        ports.send(hasWaited ? { ...envelope, deadline: deadline.endsAt(ports.now()) } : envelope),
       shed: ({ envelope }) => this.refuse(envelope),
       waiting: () => {},
     })
   }
 
-  send(envelope: Envelope): void {
-    if (!isDataRequest(envelope.message)) return this.ports.send(envelope)
-    const place = this.window.enter({ envelope, begunAt: this.ports.now() })
-    if (place === undefined) return this.refuse(envelope)
-    this.places.set(envelope.request, place)
-    if (place.state === 'sent') this.ports.send(envelope)
-    if (!this.isTicking) this.tickSoon()
+  send(envelope: Envelope, isElastic: boolean): void {
+    const { message } = envelope
+    if (!isDataRequest(message)) return this.ports.send(envelope)
+    const begunAt = this.ports.now()
+    const deadline = new CallDeadline(this.deadlines, envelope.deadline - begunAt, isElastic)
+    const request = { envelope, message, deadline, begunAt, place: undefined, isExempt: false }
+    this.requests.set(envelope.request, request)
+    this.window.enter(request)
+    if (!this.isTicking && !this.window.isEmpty) this.tickSoon()
   }
 
-  ended(request: RequestId, isAnswered: boolean): void {
-    const place = this.places.get(request)
-    if (place === undefined) return
-    this.places.delete(request)
-    if (isAnswered) this.window.answered(place)
-    this.window.leave(place)
+  ended(id: RequestId, response?: ClientMessage): void {
+    const request = this.requests.get(id)
+    if (request === undefined) return
+    this.requests.delete(id)
+    const isSuccess = response !== undefined && isServed(response)
+    if (response !== undefined) this.window.answered(request, isSuccess)
+    request.deadline.end(isSuccess)
+    this.window.leave(request)
   }
 
   private refuse({ from, to, request, message }: Envelope): void {
@@ -60,9 +73,9 @@ export class ClientWindow {
     this.isTicking = true
     this.ports.schedule(tickMs, () => {
       this.window.tick()
-      for (const place of this.places.values()) this.window.shedIfLate(place, this.ports.now())
       this.isTicking = false
-      if (this.places.size > 0) this.tickSoon()
+      if (this.window.isEmpty) this.deadlines.pauses.stop(this.ports.now())
+      else this.tickSoon()
     })
   }
 }

@@ -167,13 +167,9 @@ export class SimClient {
     return this.send({ type: 'audit', partition, n: this.ring.copies, ...how }, 60_000)
   }
 
-  send(
-    message: GatewayMessage,
-    timeoutMs: Millis = 5_000,
-    wanted: NodeId | 'turn' = supervisorThread,
-  ): SimRequest {
+  send(message: GatewayMessage, timeoutMs?: Millis, wanted: NodeId | 'turn' = supervisorThread): SimRequest {
     const via = wanted === 'turn' ? this.nextGateway() : wanted
-    const deadline = this.now() + timeoutMs
+    const deadline = this.now() + (timeoutMs ?? 5_000)
     const request: SimRequest = {
       id: ++this.last,
       message,
@@ -193,7 +189,7 @@ export class SimClient {
       message,
     }
     if (this.window === undefined) this.sendToGateway(envelope)
-    else this.window.send(envelope)
+    else this.window.send(envelope, timeoutMs === undefined)
     if (message.type === 'put' && isDecided(message)) this.schedule(outcomeWaitMs, () => this.hurry(envelope))
     return request
   }
@@ -221,7 +217,7 @@ export class SimClient {
 
   /** Stops waiting for a request. */
   giveUp(request: SimRequest): void {
-    this.window?.ended(request.id, false)
+    this.window?.ended(request.id)
     if (this.open.delete(request.id)) this.ended(request, false)
   }
 
@@ -234,8 +230,8 @@ export class SimClient {
     const request = this.open.get(envelope.request)
     if (request === undefined) return
     this.open.delete(envelope.request)
-    this.window?.ended(envelope.request, true)
     const message = envelope.message as ClientMessage
+    this.window?.ended(envelope.request, message)
     this.ended(request, !('code' in message && message.code === 'deadline'))
     request.response = message
     request.respondedAt = this.now()
@@ -246,7 +242,7 @@ export class SimClient {
   forget(): void {
     for (const request of this.open.values()) {
       request.forgotten = true
-      this.window?.ended(request.id, false)
+      this.window?.ended(request.id)
     }
     this.open.clear()
   }

@@ -86,6 +86,7 @@ export function worldWithFaults(plan: SimPlan, trace: boolean, timeline?: Timeli
     interrupts: interruptions(plan, () => nemesis?.isOver ?? true),
     rarely: rareBranches(plan, rare, () => nemesis?.isOver ?? true),
   })
+  if (plan.seed % 3 === 0) world.client.useWindow()
   nemesis = new Nemesis(world, plan)
   return { world, nemesis, rare }
 }

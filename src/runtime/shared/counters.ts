@@ -121,6 +121,8 @@ const counterNames = [
   'busyAt',
   'putsHedged',
   'hedgesDenied',
+  'windowLimit',
+  'stalledLanes',
 ] as const
 
 export type CounterName = (typeof counterNames)[number]

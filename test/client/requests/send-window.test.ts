@@ -2,69 +2,12 @@
 
 import { expect, test } from 'vitest'
 import { seededRandom } from '../../../dist/base/random.js'
-import { SendWindow } from '../../../dist/client/requests/window/send-window.js'
+import { exemptMax } from '../../../dist/client/requests/window/send-window.js'
 import { windowInitial, windowMax, windowMin } from '../../../dist/client/requests/window/window-limit.js'
 import { seeds } from '../../support/runs.js'
+import { elastic, get, isSent, start } from './virtual-window.js'
 
 const MiB = 1024 * 1024
-
-function start() {
-  const deferred = []
-  const state = { now: 10_000, sent: [], shed: [], inFlight: [] }
-  const transmit = (request) => {
-    request.sentAt = state.now
-    state.sent.push(request)
-    state.inFlight.push(request)
-  }
-  const window = new SendWindow({
-    now: () => state.now,
-    ring: () => undefined,
-    defer: (run) => deferred.push(run),
-    send: transmit,
-    shed: (request) => state.shed.push(request),
-    waiting: () => {},
-  })
-  const all = []
-  const call = ({ bucket = 'b', hash = all.length + 1, bytes = 1, timeout = 5_000, ...rest } = {}) => {
-    const put = { type: 'put', change: 'value', condition: 'none', n: 3, w: 2, dw: 1, pw: 0 }
-    const message = { ...put, key: `${bucket}\0${hash}`, hash, value: { length: bytes }, ...rest }
-    const request = { envelope: { message, deadline: state.now + timeout }, begunAt: state.now }
-    request.place = window.enter(request)
-    if (request.place === undefined) state.shed.push(request)
-    else if (request.place.state === 'sent') transmit(request)
-    all.push(request)
-    return request
-  }
-  const settle = () => {
-    while (deferred.length > 0) deferred.shift()()
-  }
-  /** Answers the requests in flight that `isAnswered` selects. */
-  const answer = (isAnswered = () => true) => {
-    const answered = new Set(state.inFlight.filter(isAnswered))
-    state.inFlight = state.inFlight.filter((request) => !answered.has(request))
-    for (const { place } of answered) {
-      window.answered(place)
-      window.leave(place)
-    }
-    settle()
-  }
-  /** Advances the time in steps of 10 ms, with the ticks and sweeps of the table of requests. */
-  const pass = (ms, eachStep = () => {}) => {
-    for (const end = state.now + ms; state.now < end; ) {
-      state.now += 10
-      eachStep()
-      if (state.now % 100 !== 0) continue
-      window.tick()
-      for (const { place } of all) if (place) window.shedIfLate(place, state.now)
-      settle()
-    }
-  }
-  const calls = (count, options) => Array.from({ length: count }, () => call(options))
-  return { state, window, call, calls, answer, pass, settle }
-}
-
-const isSent = ({ sentAt }) => sentAt !== undefined
-const get = { type: 'get', r: 2, pr: 0, w: undefined }
 
 test('requests beyond the limit wait, and are sent in call order', () => {
   const { state, calls, answer } = start()
@@ -116,9 +59,9 @@ test('pauses of the sending thread do not lower the limit', () => {
 
 test('a burst gets through although the thread is then blocked for a second at a time', () => {
   const { state, window, calls, answer } = start()
-  const requests = calls(4_000)
+  const requests = calls(4_000, elastic)
   answer((_, at) => at === 0)
-  for (let round = 0; round < 3; round++) {
+  for (let round = 0; round < 6; round++) {
     state.now += 1_000
     window.tick()
     answer()
@@ -126,17 +69,85 @@ test('a burst gets through although the thread is then blocked for a second at a
   expect(requests.every(isSent)).toBe(true)
 })
 
-test('pauses during a flood do lower the limit', () => {
-  const { state, window, calls, answer } = start()
-  calls(1_000)
-  answer((_, at) => at === 0)
-  for (let round = 0; round < 3; round++) {
-    calls(1_000)
-    state.now += 800
-    window.tick()
-    answer()
+test('the limit does not grow while a round trip takes much of the timeout, whatever the cause', () => {
+  const { window, calls, answer, block } = start()
+  calls(2_000, elastic)
+  block(2_000)
+  answer()
+  expect(window.limit.requests).toBe(windowInitial)
+})
+
+test('the limit changes only while it is in use', () => {
+  const { window, calls, call, answer, pass } = start()
+  call({ timeout: 60_000 })
+  for (const latencyMs of [0, 400]) {
+    calls(50)
+    pass(latencyMs)
+    answer((_, at) => at > 0)
+    expect(window.limit.requests).toBe(windowInitial)
   }
-  expect(window.limit.requests).toBeLessThan(windowInitial)
+})
+
+test('the limit recovers after the disk has become slower', () => {
+  const { window, calls, serve, answerAfter, pass } = start()
+  calls(5_000, { timeout: 60_000 })
+  serve(1)
+  pass(6_000, () => answerAfter(500))
+  expect(window.limit.requests).toBeGreaterThan(windowInitial)
+})
+
+test('the first small requests are exempt, unless others are waiting', () => {
+  const { window, calls, call, serve } = start({ exemptions: exemptMax })
+  calls(exemptMax)
+  expect(window.isEmpty).toBe(true)
+  serve(1)
+  expect([call({ bytes: 2_000 }).isExempt, call().isExempt]).toEqual([undefined, true])
+  expect(calls(1_000).filter(isSent)).toHaveLength(windowInitial - 1)
+  serve(1)
+  expect(isSent(call())).toBe(false)
+})
+
+test('a transaction counts by its weight, and goes first after it has given up its place', () => {
+  const { state, window, calls, serve, settle } = start()
+  const [slow] = calls(100, { type: 'call', kind: 0, weight: 8 })
+  expect(state.sent).toHaveLength(windowInitial / 8)
+  window.leave(state.inFlight.shift())
+  settle()
+  state.sent = []
+  window.enter(slow, true)
+  serve(1)
+  expect(state.sent.indexOf(slow)).toBe(0)
+})
+
+test.each(['waiting', 'sent', 'bytes', 'stalledLanes', 'stalledSent', 'stalledBytes', 'exempt'])(
+  'a tick notices a wrong total of %s',
+  (total) => {
+    const { window } = start()
+    window[total]++
+    expect(() => window.tick()).toThrow('invariant broken')
+  },
+)
+
+test('one pause of the nodes does not count as their usual latency', () => {
+  const { state, calls, serve, answer, pass } = start()
+  calls(1_000)
+  serve(1)
+  pass(3_000)
+  while (state.inFlight.length > 0) answer()
+  expect(state.shed).toHaveLength(0)
+})
+
+test('a steady latency that fills most of the timeout still lets new requests be tried', () => {
+  const { calls, call, serve, answerAfter, answer, pass } = start()
+  calls(500, { timeout: 60_000 })
+  serve(1)
+  pass(4_000, () => answerAfter(2_000))
+  calls(windowMin, { timeout: 60_000 })
+  const fresh = call()
+  expect(isSent(fresh)).toBe(false)
+  answer((_, at) => at === 0)
+  pass(1_000, () => answer())
+  expect(isSent(fresh)).toBe(true)
 })
 
 test('while every round trip is long, no request is sent too late to finish', () => {
@@ -145,7 +156,7 @@ test('while every round trip is long, no request is sent too late to finish', ()
   answer((_, at) => at === 0)
   pass(7_000, () => answer(({ sentAt }) => sentAt <= state.now - 1_500))
   expect(state.shed.length).toBeGreaterThan(0)
-  const timesLeft = requests.filter(isSent).map(({ envelope, sentAt }) => envelope.deadline - sentAt)
+  const timesLeft = requests.filter(isSent).map(({ leftMs }) => leftMs)
   expect(Math.min(...timesLeft)).toBeGreaterThan(3_000)
 })
 
@@ -170,7 +181,7 @@ test('a request is shed before its deadline, and one with a longer timeout keeps
 
 test('an overloaded lane refuses on arrival, but only until its queue has emptied', () => {
   const { state, calls, call, pass, answer } = start()
-  pass(5_000, () => calls(20))
+  pass(6_000, () => calls(20))
   expect(call().place).toBeUndefined()
   expect(call({ timeout: 60_000 }).place).toBeDefined()
   expect(isSent(call({ bucket: 'other' }))).toBe(true)
@@ -183,7 +194,7 @@ test.each([
   ['another bucket', { bucket: 'blocked' }, {}],
   ['large values', { w: 3, bytes: 10_000 }, { bytes: 10_000 }],
 ])('unanswered writes with %s leave the window to the others', (_name, blocked, healthy) => {
-  const { state, calls, answer, pass } = start()
+  const { state, window, calls, answer, pass } = start()
   const stuck = new Set(calls(3_000, { ...blocked, timeout: 60_000 }))
   pass(1_000)
   const others = calls(2_000, healthy)
@@ -191,6 +202,7 @@ test.each([
   pass(400, () => answer((request) => !stuck.has(request)))
   expect(others.every(isSent)).toBe(true)
   expect(state.inFlight.length).toBeLessThan(1_000)
+  expect(window.stalledLanes).toBe(1)
 })
 
 test('requests that are stuck at a hung coordinator do not block their own lane for long', () => {
@@ -200,6 +212,16 @@ test('requests that are stuck at a hung coordinator do not block their own lane 
   pass(1_000, () => answer((request) => !stuck.has(request)))
   expect(later.every(isSent)).toBe(true)
   expect(state.shed).toHaveLength(0)
+})
+
+test('stuck requests stop counting once much later ones of their lane have been answered', () => {
+  const { state, calls, answer, pass } = start()
+  const stuck = new Set(calls(windowInitial, { timeout: 60_000 }))
+  pass(600)
+  calls(2_000)
+  pass(100)
+  answer((request) => !stuck.has(request))
+  expect(state.inFlight.length).toBeGreaterThanOrEqual(2 * windowInitial)
 })
 
 test('silent nodes get few further requests, even while gets are answered from memory', () => {
@@ -219,7 +241,7 @@ test('a value above the limit on bytes is sent alone, and smaller ones do not st
   const huge = call({ bucket: 'files', bytes: 32 * MiB })
   expect(isSent(call())).toBe(true)
   for (let step = 0; step < 12 && !isSent(huge); step++) answer((_, at) => at === 0)
-  expect(state.inFlight.filter(({ envelope }) => envelope.message.value.length > 1)).toEqual([huge])
+  expect(state.inFlight.filter(({ message }) => message.value.length > 1)).toEqual([huge])
 })
 
 test('a get does not wait for a blocked put of its key, unless the bucket is exact', () => {
@@ -238,7 +260,7 @@ test.each(seeds(1, 40))('no write overtakes a request of its key, and none is lo
   const requests = []
   const aborted = new Set()
   const lastPuts = new Map()
-  const hasEnded = (request) => !request?.place || (request.place.state === 'gone' && !isInFlight(request))
+  const hasEnded = (request) => !request?.place && !isInFlight(request)
   const isInFlight = (request) => state.inFlight.includes(request)
   pass(3_000, () => {
     for (let count = 0; count < 15; count++) {
@@ -250,10 +272,12 @@ test.each(seeds(1, 40))('no write overtakes a request of its key, and none is lo
       if (isPut) lastPuts.set(hash, requests.at(-1))
     }
     const victim = requests[Math.floor(random() * requests.length)]
-    if (victim.place?.state === 'waiting') aborted.add(victim) && window.leave(victim.place)
+    if (victim.place?.state === 'waiting') aborted.add(victim) && window.leave(victim)
     settle()
-    answer(({ envelope: { message } }) => message.w !== 3 && message.r !== 3 && random() < 0.03)
-    const bytes = state.inFlight.filter(({ place }) => place.state === 'sent').map(({ place }) => place.bytes)
+    answer(({ message }) => message.w !== 3 && message.r !== 3 && random() < 0.03)
+    const bytes = state.inFlight
+      .filter(({ place }) => place?.state === 'sent')
+      .map(({ place }) => place.bytes)
     expect(bytes.reduce((sum, each) => sum + each, 0)).toBeLessThanOrEqual(8 * MiB)
   })
   while (state.inFlight.length > 0) answer()
@@ -263,7 +287,7 @@ test.each(seeds(1, 40))('no write overtakes a request of its key, and none is lo
   expect(state.sent.length + state.shed.length + aborted.size).toBe(requests.length)
   const lastPutSent = new Map()
   for (const request of state.sent) {
-    const { type, hash } = request.envelope.message
+    const { type, hash } = request.message
     const order = requests.indexOf(request)
     expect(order).toBeGreaterThan(lastPutSent.get(hash) ?? -1)
     if (type === 'put') lastPutSent.set(hash, order)

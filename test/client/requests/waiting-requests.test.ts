@@ -81,6 +81,18 @@ test('a write that runs out of time is shed and counted, and its remedy names pu
   expect([counters.total('requestsWaiting'), counters.total('requestsShed'), keys()]).toEqual([0, 1, []])
 })
 
+test("the counters show the window's limit and its stalled lanes", async () => {
+  const { requests, fill, respond, sent, counters } = open()
+  const fillers = fill()
+  await new Promise((resolve) => setTimeout(resolve, 120))
+  void requests.sendWrite({ ...put('other'), w: 1 }, 60_000, undefined, { onResponse: () => {} })
+  await respond(sent)
+  await expect.poll(() => counters.total('stalledLanes')).toBe(1)
+  expect(counters.total('windowLimit')).toBe(windowInitial + 1)
+  await respond(fillers)
+  await expect.poll(() => counters.total('stalledLanes')).toBe(0)
+})
+
 test('waiting writes move to the next holder in call order', async () => {
   const [last, next] = [open(), open()]
   last.fill()
@@ -138,7 +150,12 @@ test('a combined write is not sent if one of its calls has given up while it wai
   const { requests, fill, respond, keys } = open()
   const fillers = fill()
   let isLive = true
-  const caller = (isLiveAt) => ({ requests, deadline: now() + 60_000, sentUntil: 0, isLiveAt })
+  const caller = (isLiveAt) => ({
+    requests,
+    deadline: requests.deadlineOf({}, { timeoutMs: 60_000 }),
+    sentUntil: 0,
+    isLiveAt,
+  })
   const calls = [caller(() => true), caller(() => isLive)]
   const outcome = sendForAll(calls, put('combined'))
   isLive = false

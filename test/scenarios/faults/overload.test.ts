@@ -64,6 +64,21 @@ describe.each([
     }
     expect(best).toBeGreaterThan(0.8 * capacity)
   })
+
+  test.each(seeds(1, 4))('are all stored in a burst that outlasts the default timeout (seed %i)', (seed) => {
+    const world = startSlowWorld(seed)
+    const random = seededRandom(seed, 7)
+    const burst = Array.from({ length: 8 * capacity }, (_, at) =>
+      world.client.put(`key-${at}`, 'value', { dw: 1, ...write }),
+    )
+    world.pass(random() * timeoutMs)
+    world.threads.pause(1 + (seed % 3), random() * 300, () => {})
+    world.runUntil(() => world.client.unanswered === 0)
+    expect(
+      burst.filter(({ response }) => response?.type !== 'put-answered').map(({ response }) => response),
+    ).toEqual([])
+    expect(world.now()).toBeGreaterThan(burst[0].deadline)
+  })
 })
 
 test('without the send window, the same load leaves most puts indeterminate', () => {

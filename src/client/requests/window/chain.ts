@@ -18,6 +18,14 @@ export class Chain<T extends Link<T>> {
     this.size++
   }
 
+  unshift(item: T): void {
+    item.next = this.first
+    if (this.first === undefined) this.last = item
+    else this.first.previous = item
+    this.first = item
+    this.size++
+  }
+
   remove(item: T): void {
     const { previous, next } = item
     if (previous === undefined) this.first = next

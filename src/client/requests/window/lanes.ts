@@ -11,7 +11,7 @@ import { isExact, needsRead, type Put } from '../../../core/protocol/write.js'
 import { preferenceList } from '../../../core/ring/preference.js'
 import { partitionOf, type Ring } from '../../../core/ring/ring.js'
 import { writtenBucket } from '../../catalog/write-gate.js'
-import { Lane, type Place, type WaitingKey, type WindowedRequest } from './lane.js'
+import { Lane, type Place, type WaitingKey, type WholeCall } from './lane.js'
 
 type Listing = Extract<Message, { readonly type: 'scan' | 'tally' | 'range' | 'try-range' }>
 /** The requests that read or write a bucket. */
@@ -26,25 +26,35 @@ export function isDataRequest(message: Message): message is DataRequest {
 /** Smaller values count as empty, because the limit on requests already bounds them. */
 const countedBytesMin = 1024
 
-export function countedBytes(message: Message): number {
+export function countedBytes(message: Message | WholeCall): number {
   return message.type === 'put' && message.value.length >= countedBytesMin ? message.value.length : 0
+}
+
+export function weightOf(message: Message | WholeCall): number {
+  return message.type === 'call' ? message.weight : 1
+}
+
+/** Returns a key or a prefix that names the request's bucket. */
+export function keyOf(message: DataRequest | WholeCall): Key {
+  return 'key' in message ? message.key : (message.prefix as Key)
 }
 
 const listingKinds = { scan: 1, tally: 2, range: 3, 'try-range': 3 } as const
 
-export class Lanes<R extends WindowedRequest> {
-  private readonly byBucket = new Map<string, Map<number, Lane<R>>>()
-  private readonly waitingKeys = new NumberMap<WaitingKey<R>>()
+export class Lanes {
+  private readonly byBucket = new Map<string, Map<number, Lane>>()
+  private readonly waitingKeys = new NumberMap<WaitingKey>()
 
   constructor(private readonly ring: () => Ring | undefined) {}
 
-  laneOf(message: DataRequest): Lane<R> {
+  laneOf(message: DataRequest | WholeCall): Lane {
+    if (message.type === 'call') return this.find(message.key, message.kind)
     if (message.type !== 'get' && message.type !== 'put')
       return this.find(message.prefix as Key, listingKinds[message.type])
     return this.keyToFollow(message)?.lane ?? this.find(message.key, this.kindOf(message))
   }
 
-  private keyToFollow(message: Get | Put): WaitingKey<R> | undefined {
+  private keyToFollow(message: Get | Put): WaitingKey | undefined {
     const key = this.waitingKeys.size === 0 ? undefined : this.waitingKeys.get(message.hash || 1)
     return key?.hasRead === false && message.type === 'get' && !isExact(message) ? undefined : key
   }
@@ -66,7 +76,7 @@ export class Lanes<R extends WindowedRequest> {
     return (needs ^ replicas) & 0x3fff_ffff
   }
 
-  private find(key: Key, kind: number): Lane<R> {
+  private find(key: Key, kind: number): Lane {
     const bucket = writtenBucket(key)
     let lanes = this.byBucket.get(bucket)
     if (lanes === undefined) {
@@ -82,9 +92,16 @@ export class Lanes<R extends WindowedRequest> {
   }
 
   /** Makes later requests of the key follow this one, until `stopWaiting`. */
-  startWaiting(place: Place<R>): void {
-    const { message } = place.request.envelope
-    place.lane.waiting.push(place)
+  startWaiting(place: Place, goesFirst: boolean): void {
+    const { message } = place.request
+    const { waiting } = place.lane
+    if (goesFirst && waiting.first !== undefined) {
+      // The first place measures the lane's throughput.
+      place.since = waiting.first.since
+      place.realSince = waiting.first.realSince
+      place.startedBefore = waiting.first.startedBefore
+      waiting.unshift(place)
+    } else waiting.push(place)
     if (message.type !== 'get' && message.type !== 'put') return
     const hash = message.hash || 1
     const key = this.keyToFollow(message) ?? { hash, lane: place.lane, count: 0, hasRead: false }
@@ -93,7 +110,7 @@ export class Lanes<R extends WindowedRequest> {
     place.key = key
   }
 
-  stopWaiting(place: Place<R>): void {
+  stopWaiting(place: Place): void {
     const { key } = place
     place.lane.waiting.remove(place)
     if (key !== undefined && --key.count === 0 && this.waitingKeys.get(key.hash) === key)
@@ -101,8 +118,8 @@ export class Lanes<R extends WindowedRequest> {
   }
 
   /** Discards the empty lanes, and returns the others. */
-  prune(): Lane<R>[] {
-    const busy: Lane<R>[] = []
+  prune(): Lane[] {
+    const busy: Lane[] = []
     for (const [bucket, lanes] of this.byBucket) {
       for (const [kind, lane] of lanes) {
         if (lane.isEmpty) lanes.delete(kind)

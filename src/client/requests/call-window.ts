@@ -1,0 +1,104 @@
+// Limits how many updates and transactions a thread starts at once. Each consists of several requests, and
+// runs the application's function, so it waits before its first step, where a refusal wastes nothing. The
+// calls have a send window of their own, in which the latency is that of a whole call.
+//
+// Invariant: a call that holds a lock never waits here.
+
+import type { RingspunError } from '../../base/errors.js'
+import type { Millis } from '../../base/units.js'
+import { clearTimeout, now, queueMicrotask, setTimeout } from '../../runtime/threads/clock.js'
+import type { Meter } from './meter.js'
+import { ShedRequests } from './shed-requests.js'
+import { Ticker } from './ticker.js'
+import type { Deadline } from './window/deadline.js'
+import type { Place, WholeCall, WindowedRequest } from './window/lane.js'
+import { PauseClock } from './window/pause-clock.js'
+import { SendWindow } from './window/send-window.js'
+
+/** A function that takes longer gives up its call's place. It may be waiting for another call. */
+const functionMsMax: Millis = 10
+
+export class CallWindow {
+  readonly window: SendWindow<CallTicket>
+  readonly ticker: Ticker
+  private readonly shedCalls = new ShedRequests()
+
+  /** The window outlasts a handover, which replaces `meter`. */
+  constructor(public meter: Meter) {
+    const pauses = new PauseClock()
+    this.window = new SendWindow<CallTicket>(pauses, {
+      now,
+      ring: () => undefined,
+      defer: queueMicrotask,
+      send: (ticket) => ticket.resolve?.(),
+      shed: (ticket, hasWaited) => {
+        this.meter.countShed()
+        this.shedCalls.add(ticket, hasWaited)
+      },
+      waiting: (count) => this.meter.setWaiting('calls', count),
+    })
+    this.ticker = new Ticker(pauses, () => {
+      this.window.tick()
+      if (this.window.isEmpty) this.ticker.stop()
+    })
+  }
+
+  refuseWaiting(reason: RingspunError): void {
+    for (const ticket of this.window.takeWaiting()) ticket.reject?.(reason)
+  }
+}
+
+/** One call's passage through the window. */
+export class CallTicket implements WindowedRequest {
+  readonly begunAt = now()
+  place: Place | undefined = undefined
+  isExempt = false
+  resolve: (() => void) | undefined
+  reject: ((error: unknown) => void) | undefined
+  private hasEntered = false
+
+  constructor(
+    private readonly calls: CallWindow,
+    readonly message: WholeCall,
+    readonly deadline: Deadline,
+    private readonly shedError: () => RingspunError,
+  ) {}
+
+  private get isAdmitted(): boolean {
+    return this.isExempt || this.place?.state === 'sent'
+  }
+
+  startWaiting(): void {
+    this.deadline.startWaiting(this.message.key, now())
+  }
+
+  /** Returns undefined if the call may go ahead at once. One that has given up its place goes first. */
+  enter(): Promise<void> | undefined {
+    if (this.isAdmitted) return undefined
+    this.calls.window.enter(this, this.hasEntered)
+    this.hasEntered = true
+    if (this.place !== undefined) this.calls.ticker.start()
+    if (this.isAdmitted) return undefined
+    return new Promise((resolve, reject) => {
+      this.resolve = resolve
+      this.reject = reject
+    })
+  }
+
+  /** Waits for the application's function, and gives up the place if that is slow. */
+  awaitFunction<R>(returned: Promise<R>): Promise<R> {
+    if (this.place === undefined) return returned
+    const timer = setTimeout(() => this.leave(false), functionMsMax)
+    return returned.finally(() => clearTimeout(timer))
+  }
+
+  /** Only a call that has written shows how long the nodes take. */
+  leave(hasWritten: boolean): void {
+    if (hasWritten) this.calls.window.answered(this, true)
+    this.calls.window.leave(this)
+  }
+
+  rejectAsShed(): void {
+    this.reject?.(this.shedError())
+  }
+}

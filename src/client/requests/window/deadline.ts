@@ -1,0 +1,136 @@
+// The deadline of a call. A `timeout` that the application has passed gives a fixed deadline. The default
+// timeout gives an elastic one, which moves while the thread is paused (pause-clock.ts) and while the call
+// waits in a queue that drains (backlog.ts).
+//
+// Invariant: a deadline is never earlier than the timeout, and an elastic one never later than `burstMsMax`.
+
+import { limits } from '../../../base/limits.js'
+import type { Key, Millis } from '../../../base/units.js'
+import { writtenBucket } from '../../catalog/write-gate.js'
+import { Backlog, type WaitingCall } from './backlog.js'
+import { PauseClock } from './pause-clock.js'
+
+export interface Deadline {
+  readonly timeoutMs: Millis
+  /** Undefined unless the call has had to wait. */
+  readonly backlog: Backlog | undefined
+  /** Returns the deadline as it stands at the given time. */
+  endsAt(at: Millis): Millis
+  /**
+   * Returns how long the thread was paused, if that accounts for most of the call's time, and otherwise 0.
+   */
+  blockedMs(at: Millis): Millis
+  /** Adds the call to the backlog of the key's bucket, unless it is there already. */
+  startWaiting(key: Key, at: Millis): void
+  /** Notes that a request ahead of this call has succeeded. */
+  noteProgress(at: Millis): void
+  /** Removes the call from its backlog. */
+  end(isSuccess: boolean): void
+}
+
+/** A number of milliseconds gives a fixed deadline. */
+export type Timeout = Millis | Deadline
+
+/** The state that the deadlines of one thread share. */
+export class Deadlines {
+  readonly pauses = new PauseClock()
+  /** The backlogs that are not empty, by bucket. */
+  readonly backlogs = new Map<string, Backlog>()
+
+  constructor(readonly now: () => Millis) {}
+}
+
+export class CallDeadline implements Deadline, WaitingCall {
+  previous: WaitingCall | undefined = undefined
+  next: WaitingCall | undefined = undefined
+  backlog: Backlog | undefined = undefined
+  joinedAt: Millis = 0
+  private pausedBefore: Millis
+  private hasEnded = false
+
+  constructor(
+    private readonly thread: Deadlines,
+    readonly timeoutMs: Millis,
+    private readonly isElastic: boolean,
+    public begunAt: Millis = thread.now(),
+  ) {
+    this.pausedBefore = thread.pauses.pausedMs(begunAt)
+  }
+
+  /** Starts the timeout again, for a write that has only reserved its place so far. */
+  restart(): void {
+    this.begunAt = this.thread.now()
+    this.pausedBefore = this.thread.pauses.pausedMs(this.begunAt)
+  }
+
+  endsAt(at: Millis): Millis {
+    const { begunAt, timeoutMs, backlog } = this
+    if (!this.isElastic || backlog?.isOverloaded) return begunAt + timeoutMs
+    const excusedMs = this.pausedMs(at) + (backlog?.excusedMs(begunAt - this.pausedBefore) ?? 0)
+    return begunAt + Math.min(timeoutMs + excusedMs, limits.burstMsMax)
+  }
+
+  blockedMs(at: Millis): Millis {
+    const pausedMs = this.pausedMs(at)
+    return 2 * pausedMs > at - this.begunAt && !this.backlog?.isOverloaded ? Math.round(pausedMs) : 0
+  }
+
+  private pausedMs(at: Millis): Millis {
+    return Math.max(0, this.thread.pauses.pausedMs(at) - this.pausedBefore)
+  }
+
+  startWaiting(key: Key, at: Millis): void {
+    if (this.backlog !== undefined || this.hasEnded) return
+    const { backlogs, pauses } = this.thread
+    const bucket = writtenBucket(key)
+    this.backlog = backlogs.get(bucket) ?? new Backlog(bucket)
+    if (this.backlog.calls.size === 0) backlogs.set(bucket, this.backlog)
+    this.joinedAt = pauses.runningTime(at)
+    this.backlog.add(this, pauses.tickedAt)
+  }
+
+  noteProgress(at: Millis): void {
+    this.backlog?.noteProgress(this.thread.pauses.runningTime(at))
+  }
+
+  end(isSuccess: boolean): void {
+    const { backlog, thread, hasEnded } = this
+    this.hasEnded = true
+    if (backlog === undefined || hasEnded) return
+    backlog.calls.remove(this)
+    if (backlog.calls.size === 0) thread.backlogs.delete(backlog.bucket)
+    else if (isSuccess) backlog.noteSuccess(thread.pauses.runningTime(thread.now()))
+  }
+}
+
+/** The deadline of one step, such as a read or a merged put, that lasts as long as any of its calls does. */
+export class StepDeadline implements Deadline {
+  constructor(private readonly calls: readonly { readonly deadline: Deadline }[]) {}
+
+  get timeoutMs(): Millis {
+    return this.calls.reduce((most, { deadline }) => Math.max(most, deadline.timeoutMs), 0)
+  }
+
+  get backlog(): Backlog | undefined {
+    return this.calls[0]?.deadline.backlog
+  }
+
+  endsAt(at: Millis): Millis {
+    return this.calls.reduce((latest, { deadline }) => Math.max(latest, deadline.endsAt(at)), 0)
+  }
+
+  blockedMs(at: Millis): Millis {
+    return this.calls[0]?.deadline.blockedMs(at) ?? 0
+  }
+
+  startWaiting(key: Key, at: Millis): void {
+    for (const { deadline } of this.calls) deadline.startWaiting(key, at)
+  }
+
+  noteProgress(at: Millis): void {
+    this.calls[0]?.deadline.noteProgress(at)
+  }
+
+  /** The calls outlast their step. */
+  end(): void {}
+}

@@ -1,0 +1,223 @@
+// Tests in virtual time which queues count as a burst, whose wait the default timeout excuses, and which
+// count as an overload, which is shed.
+
+import { describe, expect, test } from 'vitest'
+import { limits } from '../../../dist/base/limits.js'
+import { overloadWaitingMax } from '../../../dist/client/requests/window/send-window.js'
+import { elastic, isSent, start } from './virtual-window.js'
+
+const longestWait = (requests) =>
+  requests.reduce((most, each) => Math.max(most, each.shedAfterMs ?? each.sentAt - each.begunAt), 0)
+
+describe('a burst', () => {
+  test('is sent whole with the default timeout, and each request has nearly all of its timeout left', () => {
+    const { calls, serve, pass, deadlines } = start()
+    const burst = calls(3_000, elastic)
+    pass(16_000, () => serve(2))
+    expect(burst.every(({ leftMs }) => leftMs > 4_900 && leftMs <= 5_000)).toBe(true)
+    expect(deadlines.backlogs.size).toBe(0)
+  })
+
+  test('does not extend a timeout that the application has passed, nor suffer from its refusal', () => {
+    const { calls, call, serve, pass } = start()
+    const burst = calls(2_000, elastic)
+    const fixed = call()
+    pass(11_000, () => serve(2))
+    expect(fixed.shedAfterMs).toBe(4_600)
+    expect(burst.every(isSent)).toBe(true)
+  })
+
+  test.each([
+    ['steady calls of its own bucket', 2, elastic],
+    ['an overload of another bucket', 8, { bucket: 'other' }],
+  ])('is sent whole beside %s', (_name, perStep, options) => {
+    const { calls, serve, pass } = start()
+    const burst = calls(3_000, elastic)
+    pass(16_000, () => calls(perStep, options) && serve(4))
+    expect(burst.every(isSent)).toBe(true)
+  })
+
+  test('is sent whole although responses come three seconds apart', () => {
+    const { state, calls, answer, serve, pass } = start()
+    const burst = calls(900, elastic)
+    serve(1)
+    pass(30_000, () => state.now % 3_000 === 1_000 && answer())
+    expect(burst.every(isSent)).toBe(true)
+  })
+
+  test('is sent whole although the nodes take longer than the timeout for its first window', () => {
+    const { state, calls, serve, pass } = start()
+    const burst = calls(400, elastic)
+    pass(10_000, () => state.now % 20 === 0 && serve(1))
+    expect(burst.every(isSent)).toBe(true)
+  })
+
+  test('is sent whole if its calls are spread over three seconds', () => {
+    const { state, calls, serve, pass } = start()
+    pass(3_000, () => calls(20, elastic) && serve(4))
+    pass(13_000, () => serve(4))
+    expect(state.sent).toHaveLength(6_000)
+  })
+
+  test('is sent whole although a larger one follows', () => {
+    const { state, calls, serve, pass } = start()
+    calls(2_000, elastic)
+    pass(6_000, () => serve(2))
+    calls(3_000, elastic)
+    pass(20_000, () => serve(2))
+    expect(state.sent).toHaveLength(5_000)
+  })
+
+  test('is sent whole if it joins a short queue that has stood for long', () => {
+    const { state, calls, serve, pass } = start()
+    calls(400, elastic)
+    pass(7_000, () => calls(8, elastic) && serve(8))
+    calls(6_000, elastic)
+    pass(9_000, () => serve(8))
+    expect(state.shed).toHaveLength(0)
+  })
+
+  test('waits no longer than burstMsMax', () => {
+    const { state, calls, answer, pass } = start()
+    const burst = calls(400, { ...elastic, bytes: 8 * 1024 * 1024 })
+    pass(limits.burstMsMax, () => state.now % 500 === 0 && answer())
+    expect(burst.at(-1).shedAfterMs).toBeGreaterThan(limits.burstMsMax - 1_000)
+  })
+
+  test('is shed within a timeout once the nodes hang', () => {
+    const { window, calls, serve, pass } = start()
+    calls(3_000, elastic)
+    pass(6_000, () => serve(2))
+    pass(3_900)
+    expect(window.waiting).toBe(0)
+  })
+
+  test('gains no time from responses that are failures', () => {
+    const { window, calls, answer, pass } = start()
+    calls(3_000, elastic)
+    pass(5_000, () => answer((_, at) => at < 2, false))
+    expect(window.waiting).toBe(0)
+  })
+
+  test('does not prolong the wait of a silent lane in its bucket', () => {
+    const { calls, answer, pass } = start()
+    calls(3_000, elastic)
+    const stuck = calls(500, { ...elastic, w: 3 })
+    pass(3_900, () => {
+      let left = 2
+      answer(({ message }) => message.w === 2 && left-- > 0)
+    })
+    expect(stuck.at(-1).shedAfterMs).toBe(3_800)
+  })
+})
+
+describe('an overload', () => {
+  test.each([
+    ['steadily', 10, 2_300],
+    ['in a wave each second', 1_000, 3_000],
+    ['in a wave every three seconds', 3_000, 5_000],
+  ])('that arrives %s is shed, and its queue is gone soon after its end', (_name, everyMs, recoveryMs) => {
+    const { state, window, calls, serve, pass } = start()
+    pass(18_000, () => {
+      if (state.now % everyMs === 0) calls(0.8 * everyMs, elastic)
+      serve(4)
+    })
+    pass(recoveryMs, () => serve(4))
+    expect(window.waiting).toBe(0)
+    expect(state.sent.length).toBeGreaterThan(7_000)
+    expect(longestWait(state.sent)).toBeLessThan(5_000 + 2 * everyMs)
+  })
+
+  test('whose queue stands is shed', () => {
+    const { state, calls, serve, pass } = start()
+    const first = calls(3_000, elastic)
+    pass(5_000, () => {
+      serve(2)
+      calls(2, elastic)
+    })
+    expect(state.shed).toContain(first.at(-1))
+  })
+
+  test('is refused on arrival, but only until its queue is short again', () => {
+    const { state, calls, call, serve, pass, answer } = start()
+    pass(7_000, () => calls(8, elastic) && serve(4))
+    expect(call(elastic).shedAfterMs).toBe(0)
+    expect(call({ timeout: 60_000 }).place).toBeDefined()
+    expect(isSent(call({ bucket: 'other' }))).toBe(true)
+    while (state.inFlight.length > 0) answer()
+    const burst = calls(4_000, elastic)
+    pass(10_000, () => serve(4))
+    expect(burst.every(isSent)).toBe(true)
+  })
+
+  test('sends no request with less than a quarter of its timeout left, however busy it keeps the thread', () => {
+    const { state, calls, serve, block } = start()
+    for (let round = 0; round < 40; round++) {
+      calls(500, elastic)
+      block(300)
+      serve(128)
+    }
+    const refusedAt = state.shed.find(({ shedAfterMs }) => shedAfterMs === 0).begunAt
+    expect(longestWait(state.sent.filter(({ sentAt }) => sentAt > refusedAt))).toBeLessThanOrEqual(3_750)
+  })
+
+  test('does not become a burst by ending', () => {
+    const { state, deadlines, calls, serve, pass } = start()
+    calls(800, elastic)
+    pass(7_000, () => calls(4, elastic) && serve(4))
+    const [last] = calls(1, elastic)
+    pass(1_000, () => serve(4))
+    expect(deadlines.backlogs.get('b')).toMatchObject({ isSustained: true, isOverloaded: false })
+    expect(last.deadline.endsAt(state.now)).toBe(last.begunAt + 5_000)
+  })
+
+  test("leaves some of the thread's open requests to other buckets", () => {
+    const { window, calls, serve, pass } = start()
+    pass(7_000, () => calls(8) && serve(4))
+    calls(overloadWaitingMax, { timeout: 60_000 })
+    expect(window.waiting).toBe(overloadWaitingMax)
+  })
+})
+
+describe('a pause of the thread', () => {
+  test.each([
+    ['beyond the default timeout', 60_000, elastic],
+    ['within a timeout that was passed', 4_400, {}],
+  ])('%s refuses nothing', (_name, pauseMs, options) => {
+    const { state, calls, answer, block } = start()
+    calls(1_000, options)
+    block(pauseMs)
+    while (state.inFlight.length > 0) answer()
+    expect(state.sent).toHaveLength(1_000)
+  })
+
+  test('does not extend a timeout that was passed, and is named as the cause', () => {
+    const { state, calls, block } = start()
+    const last = calls(1_000).at(-1)
+    block(6_000)
+    expect([last.shedAfterMs, last.deadline.blockedMs(state.now)]).toEqual([6_000, 5_890])
+  })
+
+  test('is not named as the cause if it was short', () => {
+    const { state, call, block, pass } = start()
+    const { deadline } = call()
+    block(1_000)
+    pass(4_000)
+    expect(deadline.blockedMs(state.now)).toBe(0)
+  })
+
+  test('in which the calls are made is no sustained overload', () => {
+    const { state, calls, serve, pass } = start()
+    for (; state.now < 18_000; state.now += 10) calls(4, elastic)
+    pass(9_000, () => serve(4))
+    expect(state.sent).toHaveLength(3_200)
+  })
+
+  test('gives no time to later calls, and idle time is no pause', () => {
+    const { state, deadlines, call, block } = start()
+    block(6_000)
+    const { deadline, begunAt } = call(elastic)
+    deadlines.pauses.stop(state.now)
+    expect(deadline.endsAt(state.now + 9_000)).toBe(begunAt + 5_000)
+  })
+})

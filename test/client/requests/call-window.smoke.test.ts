@@ -1,0 +1,70 @@
+// Tests that updates and transactions wait for their turn before their function runs, and that the default
+// timeout of a real cluster excuses a pause.
+
+import { expect, test, vi } from 'vitest'
+import { exemptMax } from '../../../dist/client/requests/window/send-window.js'
+import { windowInitial } from '../../../dist/client/requests/window/window-limit.js'
+import { openSmall } from '../helpers.js'
+
+const times = (count: number, call) => Array.from({ length: count }, (_, at) => call(at))
+const block = (ms: number) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
+
+test.each([
+  ['updates', exemptMax + windowInitial],
+  ['transactions', (exemptMax + windowInitial) / 4],
+])(
+  '%s beyond the window wait before their function runs, and slow functions make room',
+  async (kind, room) => {
+    const cluster = await openSmall({ timeout: 120_000 })
+    const stock = cluster.bucket('stock', { exact: true })
+    const update = (id, change, options = {}) =>
+      kind === 'updates'
+        ? stock.update(`a-${id}`, change, options)
+        : cluster.update(
+            [
+              [stock, `a-${id}`],
+              [stock, `b-${id}`],
+            ],
+            change,
+            options,
+          )
+    const count = room + 10
+    let ended = 0
+    const endedBefore = []
+    const change = () => [endedBefore.push(ended), 0]
+    await Promise.all(times(count + room / 2, (id) => update(id, change).then(() => ended++)))
+    expect(endedBefore.at(-1)).toBeGreaterThan(0)
+    // The limit starts over, as it does after a quiet second.
+    cluster.core.current.requests.calls.window.limit.requests = windowInitial
+    let started = 0
+    let release = (_values: number[]) => {}
+    const allStarted = new Promise((resolve) => {
+      release = resolve
+    })
+    const calls = times(count, (id) =>
+      update(`slow-${id}`, () => {
+        if (++started === count) release([1, 1])
+        return allStarted
+      }),
+    )
+    const unused = vi.fn()
+    const late = update('late', unused, { timeout: 1 }).catch((error) => error)
+    expect((await Promise.all(calls)).every(({ written }) => written)).toBe(true)
+    expect([(await late).outcome, unused.mock.calls]).toEqual(['refused', []])
+    await cluster.close()
+    await expect.poll(() => cluster.core.current.requests.calls.window.isEmpty).toBe(true)
+  },
+)
+
+test.each([
+  [{}, true],
+  [{ timeout: 5_000 }, false],
+])('with the options %o, a pause moves the deadline of a put: %s', async (options, isMoved) => {
+  const cluster = await openSmall({ timeout: undefined, ...options })
+  const written = cluster.bucket('rows').put('k', 1)
+  const request = cluster.core.current.requests.open.all().find((open) => open.writesTo('rows'))
+  const { deadline } = request.envelope
+  block(220)
+  await written
+  expect(request.envelope.deadline > deadline).toBe(isMoved)
+})
