@@ -16,7 +16,7 @@ export interface ConnectionLimits {
   readonly inFlightMaxCongested: number
   /** The maximum size of the requests in flight and, separately, the estimated size of their replies. */
   readonly inFlightBytesMax: number
-  /** The connection stops reading once this many bytes of replies are waiting (backpressure). */
+  /** The connection starts no request once this many bytes of replies are waiting (backpressure). */
   readonly outputPauseBytes: number
   /** If more reply bytes are waiting, a client that reads nothing for `outputStallMsMax` is disconnected. */
   readonly outputBytesMax: number
@@ -28,6 +28,12 @@ export interface ConnectionLimits {
   readonly replyBytesTotalMax: number
   /** How long a client may read nothing while more than half of `replyBytesTotalMax` is in use. */
   readonly outputStallSecondsMaxTight: number
+  /**
+   * The maximum size of the input that waits for its clients to read, across all connections (read-ahead.ts).
+   */
+  readonly readAheadBytesMax: number
+  /** How long a client may read nothing while that memory is used up, if it holds a large share. */
+  readonly readAheadStallSecondsMax: number
   /** If more bytes of pub/sub messages are waiting, the client is disconnected immediately. */
   readonly pushBytesMax: number
   /**
@@ -62,6 +68,8 @@ export const connectionLimits: ConnectionLimits = {
   outputStallMsMax: 10_000,
   replyBytesTotalMax: 128 * MiB,
   outputStallSecondsMaxTight: 3,
+  readAheadBytesMax: 128 * MiB,
+  readAheadStallSecondsMax: 10,
   pushBytesMax: 32 * MiB,
   requestMsMax: 60_000,
   requestBytesPerSecond: 64 * 1024,

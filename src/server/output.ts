@@ -19,6 +19,10 @@ export class Output implements ReplyAccount {
   bytes = 0
   /** The bytes of replies that are finished but not encoded yet. The connection maintains it. */
   finishedBytes = 0
+  /** The number of writes that the socket has completed. */
+  writes = 0
+  /** For how many calls of `isStuck` in a row the client has read nothing. */
+  stalledSeconds = 0
   private draftBytes = 0
   /** The drafts waiting for memory. Each function retries its reservation, and returns true on success. */
   private waitingDrafts: (() => boolean)[] = []
@@ -28,7 +32,6 @@ export class Output implements ReplyAccount {
   private backlogBytes = 0
   private hasProgressed = false
   private progressAt: Millis = Date.now()
-  private stalledSeconds = 0
   private isClosed = false
 
   constructor(
@@ -145,6 +148,7 @@ export class Output implements ReplyAccount {
   private readonly onWritten = (error?: Error | null): void => {
     if (error || this.isClosed) return
     this.hasProgressed = true
+    this.writes++
     if (!this.isFlushed && this.socket.writableLength === 0) this.writeChunk()
     if (this.bytes > 0 || this.socket.isPaused()) this.wake()
   }
@@ -165,6 +169,11 @@ export class Output implements ReplyAccount {
   /** Brings the account up to date. */
   charge(): void {
     this.budget.charge(this, this.isClosed ? 0 : this.draftBytes + this.unreadBytes)
+  }
+
+  /** A client that is still sending its pipeline is not expected to read yet, unless memory is short. */
+  noteSending(now: Millis): void {
+    this.progressAt = now
   }
 
   /** Called once a second. Returns true when the client has read nothing for too long. */

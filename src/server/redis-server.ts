@@ -22,6 +22,7 @@ import { type ConnectionLimits, connectionLimits, SizeEstimate } from './connect
 import { CursorTable } from './cursors.js'
 import { failAfterClosing, listen, listenOnSocket } from './listen.js'
 import type { Passwords } from './passwords.js'
+import { ReadAheadBudget } from './read-ahead.js'
 import { ReplyBudget } from './reply-budget.js'
 import { RequestRoom } from './request-room.js'
 import { ReplyWriter } from './resp/writer.js'
@@ -100,6 +101,7 @@ export function takeConnections(
   const bounds: ConnectionLimits = { ...connectionLimits, ...options.limits }
   const room = new RequestRoom(bounds.unfinishedBytesMax)
   const budget = new ReplyBudget(bounds.replyBytesTotalMax)
+  const readAhead = new ReadAheadBudget(bounds.readAheadBytesMax)
   let lastId = 0
 
   const take = (socket: Socket) => {
@@ -111,7 +113,7 @@ export function takeConnections(
     state.statistics.connections++
     socket.allowHalfOpen = true
     const session = makeSession(++lastId, socket, state, options.socket)
-    const connection = new Connection(socket, session, { writer, limits: bounds, room, budget })
+    const connection = new Connection(socket, session, { writer, limits: bounds, room, budget, readAhead })
     sessions.set(session.id, session)
     connections.set(session.id, connection)
     socket.on('close', () => {

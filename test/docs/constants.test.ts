@@ -52,6 +52,7 @@ import {
 import { namespaceSlots, tagSlots, wholeSlots } from '../../dist/runtime/shared/invalidations.js'
 import { recoveryMs } from '../../dist/runtime/threads/node-reports.js'
 import { replyBytesMax } from '../../dist/server/commands/batch.js'
+import { connectionLimits } from '../../dist/server/connection-limits.js'
 import { connectionsDefault } from '../../dist/server/redis-server.js'
 import {
   argumentsMaxDefault,
@@ -246,6 +247,7 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
     ['per page: 1 to #, or up to #', limits.walkRowsMax, limits.listedKeysMax],
   ],
   'docs/reference/redis-protocol.md': [
+    ['clients to read, across all connections | #', connectionLimits.readAheadBytesMax],
     ['`PSUBSCRIBE` | #', patternBytesMax],
     ['Key size | 1 to #', limits.keyBytesMax],
     ['Request size | # and # arguments', requestBytesMaxDefault, argumentsMaxDefault],
