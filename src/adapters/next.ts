@@ -5,7 +5,7 @@ import type { Millis } from '../base/units.js'
 import type { Bucket } from '../client/api/api.js'
 import { type AdapterBucket, warnOnce } from './adapter-bucket.js'
 import { type BucketSource, boundedKey, checkedBucket, lifetime } from './checked-bucket.js'
-import { NextBuild } from './next-build.js'
+import { NextBuild, tagsInHeaders } from './next-build.js'
 import { checkPeerVersion } from './peer-versions.js'
 import { nextTime, RevalidatedTags } from './revalidated-tags.js'
 
@@ -141,8 +141,7 @@ export function nextIncrementalCacheHandler(
       const found = { ...entry, value: withSegments(entry.value, (segments) => new Map(segments)) }
       if (state === 'stale') return asStale(found, key, context)
       const isExpired =
-        state === 'expired' ||
-        (entry !== stored?.value && tags.some((tag) => build.isRevalidated(tag, begunAt)))
+        state === 'expired' || (entry !== stored?.value && (await build.isRevalidated(tags, begunAt)))
       if (!isExpired) return found
       // Next.js 15 responds to a miss of such a route with 404, and never regenerates it.
       return build.hasFixedParams(key) ? { ...found, lastModified: -1 } : null
@@ -159,8 +158,8 @@ export function nextIncrementalCacheHandler(
     }
 
     async revalidateTag(tags: string | string[], durations?: Durations) {
-      for (const tag of [tags].flat()) this.build.saveRevalidated(tag)
-      await revalidated.revalidate([tags].flat(), durations)
+      const saved = [tags].flat().map((tag) => this.build.saveRevalidated(tag))
+      await Promise.all([...saved, revalidated.revalidate([tags].flat(), durations)])
     }
 
     resetRequestCache() {}
@@ -178,10 +177,9 @@ function warnAndMiss(error: unknown): undefined {
 
 /** Collects an entry's tags, and converts its segments, because a bucket cannot store a Map. */
 function storable({ value, ...entry }: Any, tags: readonly string[] = []): object {
-  const header = value?.headers?.['x-next-cache-tags']
   return {
     ...entry,
-    tags: [...tags, ...(value?.tags ?? []), ...(typeof header === 'string' ? header.split(',') : [])],
+    tags: [...tags, ...(value?.tags ?? []), ...tagsInHeaders(value?.headers)],
     value: withSegments(value, (segments) => [...segments]),
   }
 }

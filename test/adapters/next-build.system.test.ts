@@ -68,6 +68,17 @@ test('a revalidated route stays outdated if the bucket loses the tag', async () 
   expect(await start().html('/index')).toBe('built')
 })
 
+test('a regenerated route stays outdated through a tag that it gained while it was revalidated', async () => {
+  const { start } = build()
+  const server = start()
+  await server.html('/about')
+  await start().revalidateTag('gained')
+  await server.set('/about', { html: 'outdated' }, { tags: ['gained'] })
+  expect(await start().html('/about')).toBeUndefined()
+  await start().set('/about', { html: 'new' }, { tags: ['gained'] })
+  expect(await start().html('/about')).toBe('new')
+})
+
 test('a regenerated route that can be stored nowhere is a miss', async () => {
   const { start, write } = build()
   write('.next/server/ringspun', 'a file in place of the folder')

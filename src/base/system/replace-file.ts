@@ -16,3 +16,7 @@ export function replaceFile(path: string, content: Uint8Array | string): void {
     throw error
   }
 }
+
+export function removeFile(path: string): void {
+  rmSync(path, { force: true })
+}
