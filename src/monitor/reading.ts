@@ -10,6 +10,7 @@ import type { ClusterBase } from '../client/cluster/cluster-base.js'
 import { sliceReasons } from '../runtime/background/admission.js'
 import { type Counters, fieldsOf, type Group, type GroupKind } from '../runtime/shared/counters.js'
 import type { PoolUse } from '../storage/buffer/pools.js'
+import { spaceOf } from '../storage/free-space.js'
 
 /** A server's connection statistics. */
 export interface ServerCounts {
@@ -103,7 +104,8 @@ export class ClusterReader {
     statfs(dir, (error: Error | null, found: StatsFs) => {
       this.isRefreshingDisk = false
       if (error !== null) return
-      this.disk = { freeBytes: found.bavail * found.bsize, sizeBytes: found.blocks * found.bsize }
+      const { freeBytes, sizeBytes } = spaceOf(dir, found)
+      this.disk = { freeBytes, sizeBytes }
     })
   }
 }

@@ -1,8 +1,10 @@
 // Checks whether a disk that was full has space again. A quota may refuse space that the file system reports
 // as free, so a test file is written. It is unlinked first, so that nothing remains if the process dies.
 
+import { type StatsFs, statfsSync } from 'node:fs'
 import { open, statfs, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
+import { blockBytesOf } from '../base/system/block-size.js'
 
 const partBytes = 1024 * 1024
 const reserveBytes = 16 * 1024 * 1024
@@ -10,12 +12,28 @@ const reserveBytes = 16 * 1024 * 1024
 export interface DiskSpace {
   readonly freeBytes: number
   readonly sizeBytes: number
+  /** True if the block size is unknown, so both sizes may be far too large. */
+  readonly isUncertain?: boolean
+}
+
+/** Converts the result of `statfs` for this directory to bytes. */
+export function spaceOf(dir: string, stats: StatsFs): DiskSpace {
+  const known = blockBytesOf(dir, stats)
+  const blockBytes = known ?? stats.bsize
+  return {
+    freeBytes: stats.bavail * blockBytes,
+    sizeBytes: stats.blocks * blockBytes,
+    isUncertain: known === undefined,
+  }
 }
 
 /** Returns the space that the file system reports, which ignores quotas. */
 export async function diskSpace(dir: string): Promise<DiskSpace> {
-  const { bavail, blocks, bsize } = await statfs(dir)
-  return { freeBytes: bavail * bsize, sizeBytes: blocks * bsize }
+  return spaceOf(dir, await statfs(dir))
+}
+
+export function freeDiskBytesSync(dir: string): number {
+  return spaceOf(dir, statfsSync(dir)).freeBytes
 }
 
 export async function freeDiskBytes(dir: string): Promise<number> {

@@ -4,11 +4,12 @@
 // Invariant: a store that was set aside is deleted only if it is marked as drained. Earlier releases never
 // copied the rows of such a store, and never marked it.
 
-import { existsSync, readdirSync, statfsSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, statSync, writeFileSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { renameWithRetry } from '../base/system/rename.js'
 import { removeDirectory, syncDirectory } from './directories.js'
+import { freeDiskBytesSync } from './free-space.js'
 
 /** The folder of the store in the directory of a node. */
 export const objectsFolder = 'objects'
@@ -99,7 +100,7 @@ export function removeOldStores(dir: string): void {
 /** Returns how many more free bytes it takes to copy the stores in these node directories, or 0. */
 export function spaceMissingToCopy(dirs: readonly string[]): number {
   const needed = dirs.reduce((sum, dir) => sum + spareBytes + bytesIn(join(dir, objectsFolder)), 0)
-  const free = dirs.map((dir) => statfsSync(dir)).map(({ bavail, bsize }) => bavail * bsize)
+  const free = dirs.map(freeDiskBytesSync)
   return Math.max(0, needed - Math.min(...free))
 }
 

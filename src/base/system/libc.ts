@@ -15,6 +15,8 @@ export interface Libc {
   mmap(at: bigint, bytes: number, protection: number, flags: number, file: number, from: number): bigint
   /** `malloc_trim`, which only glibc has. */
   readonly mallocTrim: ((keptBytes: number) => number) | undefined
+  /** Fills `fields` with a `struct statvfs`. */
+  readonly statvfs: ((path: string, fields: ArrayBufferView) => number) | undefined
   memfdCreate(name: string, flags: number): number
   /** `fcntl` with an integer argument. */
   fcntl(file: number, command: number, value: number): number
@@ -58,6 +60,7 @@ function load(): Libc {
     madvise: library.func('int madvise(uintptr_t from, size_t bytes, int advice)'),
     mmap: (...given) => BigInt(mmap(...given) as number | bigint),
     mallocTrim: optional('int malloc_trim(size_t keptBytes)'),
+    statvfs: optional('int statvfs(const char *path, void *fields)'),
     memfdCreate: library.func('int memfd_create(const char *name, unsigned int flags)'),
     fcntl: (file, command, value) => fcntl(file, command, 'int', value) as number,
     fcntlPointer: (file, command, value) => fcntl(file, command, 'void *', value) as number,

@@ -5,6 +5,7 @@ import type { Key, NodeId } from '../../base/units.js'
 import { type Decisions, describeDecision } from '../../runtime/shared/decisions.js'
 import { clearInterval, setInterval, wall } from '../../runtime/threads/clock.js'
 import type { MachineEvents } from '../../runtime/threads/machine-options.js'
+import { diskSpace } from '../../storage/free-space.js'
 import type { ClusterSettings } from '../arguments/options.js'
 import { areDecisionsLogged } from '../cluster/standard-error.js'
 
@@ -18,9 +19,10 @@ type LoggedEvents = Pick<
   | 'storeKept'
   | 'hintsLost'
   | 'cacheDiskLow'
+  | 'cacheDiskUsed'
 >
 
-export function loggedEvents(log: ClusterSettings['log']): LoggedEvents {
+export function loggedEvents(log: ClusterSettings['log'], dir: string | undefined): LoggedEvents {
   return {
     silent: (node, silentMs) =>
       log('warn', `node ${node} is slow: its event loop has been blocked for ${Math.round(silentMs)} ms`),
@@ -49,6 +51,14 @@ export function loggedEvents(log: ClusterSettings['log']): LoggedEvents {
         'warn',
         "the disk of the data directory is nearly full, so caches with keep: 'restart' evict their oldest entries from it, and keep new values only in memory until there is room. Free some space, or give these caches a budget with the disk option",
       ),
+    cacheDiskUsed: async () => {
+      const space = dir === undefined ? undefined : await diskSpace(dir).catch(() => undefined)
+      if (space?.isUncertain !== true) return
+      log(
+        'warn',
+        "the file system of the data directory reports an unusually large block size, so its free space may be overstated, and caches with keep: 'restart' may fill it. Give these caches a budget with the disk option, or install the optional package koffi",
+      )
+    },
     hintsLost: (node, count) => {
       const what = `node ${node} has lost ${count} hints (refused, dropped or corrupt)`
       log('warn', `${what}; anti-entropy repairs the replicas that miss these writes`)

@@ -153,7 +153,7 @@ export class LocalNodes {
         this.notify('supervisor', { type: 'node-exited', node, generation, reason, failure: true })
       },
       slow: (node, silentMs) => this.notify('supervisor', { type: 'node-slow', node, silentMs }),
-      ...loggedEvents(settings.log),
+      ...loggedEvents(settings.log, settings.dir),
       responsive: (node) => this.notify('supervisor', { type: 'node-responsive', node }),
       full: (node) => {
         settings.log('error', fullText(node))

@@ -6,14 +6,14 @@
 // Invariants: no read sees an open transaction. This process opens the database file only through SQLite,
 // because closing any other descriptor of that file would release SQLite's POSIX lock.
 
-import { closeSync, existsSync, fstatSync, openSync, statfsSync, statSync } from 'node:fs'
+import { closeSync, existsSync, fstatSync, openSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { RingspunError } from '../../base/errors.js'
 import { attempt } from '../../base/system/attempt.js'
 import { setImmediate } from '../../base/system/real-time.js'
 import { makeDirectory, syncDirectoryAsync } from '../directories.js'
 import { type FileIo, poolIo, syncFile } from '../file-io.js'
-import { writeProbe } from '../free-space.js'
+import { freeDiskBytesSync, writeProbe } from '../free-space.js'
 import { guarded } from '../native-guard.js'
 import { logFolder, openLogFiles } from '../redo-log/log-files.js'
 import {
@@ -207,8 +207,7 @@ class SqliteRows implements Rows {
     const { size } = fstatSync(this.wal)
     if (size >= this.checkpointBytes) return true
     if (size < checkpointBytesMin) return false
-    const { bavail, bsize } = statfsSync(this.dir)
-    return size >= bavail * bsize * freeSpaceShare
+    return size >= freeDiskBytesSync(this.dir) * freeSpaceShare
   }
 
   deletionStepEnd(range: Range): RowKey {
