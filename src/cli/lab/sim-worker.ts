@@ -3,6 +3,7 @@
 import { runDamage } from '../../lab/sim/damage/run-damage.js'
 import { hostsPlanOf } from '../../lab/sim/hosts/plan.js'
 import { runHosts } from '../../lab/sim/hosts/run-hosts.js'
+import { runKeptCaches } from '../../lab/sim/kept-caches.js'
 import { type PlanOptions, planOf } from '../../lab/sim/plan.js'
 import { runRingChanges } from '../../lab/sim/ring-changes/run-ring-changes.js'
 import { runPlan } from '../../lab/sim/run.js'
@@ -21,6 +22,8 @@ export interface SeedsTask
   readonly damage: boolean
   /** Whether the cluster only ever runs for moments. */
   readonly shortRuns: boolean
+  /** Whether the clients fill a cache that has a disk budget. */
+  readonly keptCaches: boolean
   /** Whether the members and the properties of the buckets change at the same time. */
   readonly ringChanges: boolean
 }
@@ -55,6 +58,7 @@ export function runSeed(seed: number, task: SeedsTask, trace: boolean) {
   const { hosts } = task
   if (task.ringChanges) return runRingChanges(seed, { ...task, settle, trace })
   if (task.shortRuns) return runShortRuns(seed, { ...task, trace })
+  if (task.keptCaches) return runKeptCaches(seed, { ...task, trace })
   if (task.damage) return runDamage(seed, { ...task, trace })
   if (hosts !== undefined) return runHosts(hostsPlanOf(seed, { ...task, hosts }), { settle, trace })
   if (task.transactions) return runTransactions(seed, { ...task, settle, trace })

@@ -28,6 +28,7 @@ const options: readonly Option[] = [
   { name: 'transactions', help: 'run transactions, and check that they are strictly serializable' },
   { name: 'damage', help: 'damage several stores at once, and check that no loss is silent' },
   { name: 'short-runs', help: 'restart often, and check that shutdowns reap without resurrecting values' },
+  { name: 'kept-caches', help: 'evict from a cache on disk during crashes and ring changes' },
   { name: 'ring-changes', help: 'add and remove nodes while buckets change their n and durability' },
   { name: 'nodes', value: 'S', help: 'nodes of the cluster (default: drawn from the seed)' },
   { name: 'copies', value: 'N', help: 'replicas of each key (default: drawn from the seed)' },
@@ -77,6 +78,7 @@ async function run(args: readonly string[]): Promise<number> {
     transactions: given['transactions'] === true,
     damage: given['damage'] === true,
     shortRuns: given['short-runs'] === true,
+    keptCaches: given['kept-caches'] === true,
     ringChanges: given['ring-changes'] === true,
     nodes: integerOption(given, 'nodes', hosts === undefined ? 2 : 1, 16),
     copies: integerOption(given, 'copies', 1, 16),
@@ -95,7 +97,9 @@ async function run(args: readonly string[]): Promise<number> {
   const other = ['shrink', 'hosts', 'transactions', 'seconds', 'faults', 'operations'].find(
     (name) => given[name],
   )
-  const [mode, conflict = other] = ['ring-changes', 'short-runs', 'damage'].filter((name) => given[name])
+  const [mode, conflict = other] = ['ring-changes', 'short-runs', 'kept-caches', 'damage'].filter(
+    (name) => given[name],
+  )
   if (mode !== undefined && conflict !== undefined)
     throw new UsageError(`--${mode} cannot be combined with --${conflict}`)
   if (given['shrink'] === true) return showShrunk(task, given['trace'] === true)
@@ -189,7 +193,13 @@ function reportOf(all: readonly SeedResult[], task: SeedsTask, ms: number, jobs:
     }
   }
   const { hosts, transactions, damage } = task
-  const modes = { 'ring-changes': task.ringChanges, 'short-runs': task.shortRuns, transactions, damage }
+  const modes = {
+    'ring-changes': task.ringChanges,
+    'short-runs': task.shortRuns,
+    'kept-caches': task.keptCaches,
+    transactions,
+    damage,
+  }
   const flag = Object.entries(modes).find(([, isChosen]) => isChosen)?.[0]
   const mode = flag ? ` --${flag}` : hosts === undefined ? '' : ` --hosts ${hosts}`
   const failures = all
