@@ -65,6 +65,15 @@ describe('dead siblings', () => {
     expect(stored().siblings).toHaveLength(2)
   })
 
+  test('the retry of a discarded delete does not return as a sibling', () => {
+    const { write, stored, receive } = start()
+    write('', { change: 'delete' })
+    const attempt = (stored().siblings[0]?.dot.attempt as number) + 1
+    write('claim', { condition: 'absent' })
+    receive([{ dot: { actor: 7, counter: 1, attempt }, deleted: true }])
+    expect(stored().siblings).toMatchObject([{ deleted: false }])
+  })
+
   test('a tombstone does not count toward the limit, but a value does', () => {
     const { world, write, receive } = start()
     receive(many(() => ({})))
