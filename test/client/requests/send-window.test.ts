@@ -217,11 +217,21 @@ test('requests that are stuck at a hung coordinator do not block their own lane 
 test('stuck requests stop counting once much later ones of their lane have been answered', () => {
   const { state, calls, answer, pass } = start()
   const stuck = new Set(calls(windowInitial, { timeout: 60_000 }))
-  pass(600)
+  pass(1_100)
   calls(2_000)
   pass(100)
   answer((request) => !stuck.has(request))
   expect(state.inFlight.length).toBeGreaterThanOrEqual(2 * windowInitial)
+})
+
+test('quick responses of two coordinators do not let requests pile up at a slow third one', () => {
+  const { state, calls, answer, pass } = start()
+  calls(6_000, elastic)
+  pass(8_000, () => {
+    let slowLeft = 2
+    answer(({ message, sentAt }) => (message.hash % 3 === 0 ? slowLeft-- > 0 : sentAt <= state.now - 100))
+  })
+  expect(state.now - state.inFlight[0].sentAt).toBeLessThan(1_500)
 })
 
 test('silent nodes get few further requests, even while gets are answered from memory', () => {

@@ -25,7 +25,7 @@ export const exemptMax = 64
 /** The silence after which an overtaken lane is stalled. */
 const stallMs: Millis = 100
 /** A request that is this much older than an answered one of its own lane waits for something else. */
-const stragglerMs: Millis = 500
+const stragglerMs: Millis = 1_000
 /** How many silent lanes send one request per tick, because a new coordinator may be able to serve it. */
 const probesMax = 8
 /** An overload leaves the rest of the thread's open requests to other buckets. */
@@ -169,6 +169,7 @@ export class SendWindow<R extends WindowedRequest> {
     this.setStalled(lane, false)
     this.answeredUpTo = Math.max(this.answeredUpTo, since)
     this.limit.noteResponse(place, this.sent - this.stalledSent, at, runningAt)
+    if (this.limit.showsQueue(runningAt)) return
     for (let old = lane.sent.first; old && old.since < since - stragglerMs; old = lane.sent.first)
       this.leave(old.request)
   }

@@ -24,22 +24,37 @@ const quietMs: Millis = 1_000
 export class WindowLimit {
   requests = windowInitial
   private busyAt: Millis = 0
+  /** A late response shows a queue at the nodes for one more round trip of that length. */
+  private queuedUntil: Millis = 0
 
   noteRequest(inFlight: number, runningAt: Millis): void {
     if (inFlight >= windowMin) this.busyAt = runningAt
     else if (runningAt > this.busyAt + quietMs) this.requests = windowInitial
   }
 
+  showsQueue(runningAt: Millis): boolean {
+    return runningAt < this.queuedUntil
+  }
+
   noteResponse(place: Place, inFlight: number, at: Millis, runningAt: Millis): void {
     const { lane, weight, since, realSince, request } = place
     if (inFlight >= windowMin) this.busyAt = runningAt
+    // If only one node has a queue, the quick responses of the others must not outvote its slow ones. So the
+    // oldest request counts, unless none has been answered late: then its node may hang, and not be busy.
+    const oldest = this.showsQueue(runningAt) ? (lane.sent.first ?? place) : place
     // A request that just misses a sync of the disk takes twice `baseMs`, however few are in flight.
-    const excessMs = runningAt - since - queueMs - 2 * lane.baseMs
-    if (excessMs > 0) {
+    const allowedMs = queueMs + 2 * lane.baseMs
+    const excessMs = runningAt - oldest.since - allowedMs
+    const latencyMs = runningAt - since
+    if (latencyMs > allowedMs) this.queuedUntil = Math.max(this.queuedUntil, runningAt + latencyMs)
+    if (excessMs <= 0) {
+      if (2 * inFlight >= this.requests && at - realSince < growthShare * request.deadline.timeoutMs)
+        this.requests = Math.min(windowMax, this.requests + weight)
+    } else if (inFlight < windowMin + weight && this.requests === windowMin) {
       // So few requests form no long queue, so the nodes have become slower.
-      if (inFlight < windowMin + weight && this.requests === windowMin) lane.baseMs += excessMs / 2
-      else if (inFlight >= windowMin) this.requests = Math.max(windowMin, this.requests - weight / 2)
-    } else if (2 * inFlight >= this.requests && at - realSince < growthShare * request.deadline.timeoutMs)
-      this.requests = Math.min(windowMax, this.requests + weight)
+      lane.baseMs += excessMs / 2
+    } else if (inFlight >= windowMin) {
+      this.requests = Math.max(windowMin, this.requests - weight / 2)
+    }
   }
 }
