@@ -9,19 +9,21 @@ import { type Random, randomBelow, seededRandom } from '../../base/random.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { rebalance } from '../../core/ring/planning/rebalance.js'
 import { cacheSizesRow } from '../../storage/meta.js'
+import type { Store } from '../../storage/store.js'
 import { cacheBytesOf, hasNoLeftovers, SimCacheDisks, wrongCacheSize } from './cache-disks.js'
 import { describeThrown } from './checks.js'
 import { type SimRequest, textsOf } from './client.js'
 import type { DamageOptions } from './damage/run-damage.js'
+import { FaultyDisk, noDiskFaults } from './disk.js'
 import type { SimNode } from './node.js'
 import { World } from './world.js'
 
 const limited = `${cacheBucketPrefix}pages`
 /** Its rows directly follow those of the other cache. */
 const unlimited = `${cacheBucketPrefix}pages2`
-const keys = 120
+const keys = 64
 const valueBytesMax = 2_000
-const budgetBytes = 48_000
+const budgetBytes = 24_000
 const bursts = 40
 const burstSize = 16
 const settleSecondsMax = 300
@@ -79,9 +81,24 @@ class KeptCaches {
       antiEntropyEveryMs: 10_000,
       warms: this.random() < 0.5,
       transcript: options.trace ? 'lines' : 'digest',
+      wrapStore: (node, store) => this.withSlowPages(node, store),
       cacheDisk: (node) => this.disks.portsOf(this.world, this.world.nodes.get(node) as SimNode),
     })
     this.world.start()
+  }
+
+  /** Slow pages let writes and faults happen in the middle of a sweep. */
+  private withSlowPages(node: NodeId, store: Store): Store {
+    const { world, random } = this
+    const disk = world.nodes.get(node)?.disk
+    return new FaultyDisk(store, noDiskFaults(), {
+      random,
+      now: () => world.now(),
+      schedule: (delay, run) => world.scheduleFor(node, delay, run),
+      isOver: () => world.nodes.get(node)?.disk !== disk,
+      commitMsMax: 0,
+      pageMs: 50 * random(),
+    })
   }
 
   runBurst(): void {

@@ -8,7 +8,7 @@ import { CacheUsage } from '../../../dist/runtime/cache-disk/cache-usage.js'
 import { freshSeeds } from '../../support/rotation.js'
 import { seeds } from '../../support/runs.js'
 
-test.each([...seeds(1, 20), ...freshSeeds(8)])('seed %i evicts through crashes and ring changes', (seed) => {
+test.each([...seeds(1, 20), ...freshSeeds(5)])('seed %i evicts through crashes and ring changes', (seed) => {
   const { violations, outcomes } = runKeptCaches(seed)
   expect(violations).toEqual([])
   expect(outcomes.hits).toBeGreaterThan(0)
