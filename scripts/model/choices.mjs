@@ -24,6 +24,11 @@ export class Choices {
     return [...new Set(Array.from({ length: count }, key))]
   }
 
+  /** Returns one of the two keys that are reused hundreds of times. */
+  hotKey() {
+    return this.oneOf('a0', 'b0')
+  }
+
   /** Every choice has r + w > n, so that a read must see each acknowledged write. */
   quorums() {
     const [n, r, w] = this.oneOf([3, 2, 2], [3, 2, 2], [3, 1, 3], [3, 3, 1], [2, 1, 2], [1, 1, 1], [1, 1, 1])
@@ -34,9 +39,15 @@ export class Choices {
     return this.oneOf({}, { by: ['group', 'score'] }, { by: ['group', 'id'] })
   }
 
+  /** No kind of bucket is more likely than the one with default options. */
   bucketOptions() {
     const latest = { conflicts: 'last-write-wins', indexes: this.indexes() }
     const exact = { ...latest, exact: true, durability: 'disk', n: 3, r: 2, w: 2 }
-    return this.oneOf(latest, latest, { ...latest, ...this.quorums() }, exact, { conflicts: 'siblings' })
+    return this.oneOf({}, {}, latest, { ...latest, ...this.quorums() }, exact, exact, this.quorums())
+  }
+
+  homedOptions() {
+    const mode = this.oneOf({}, {}, { conflicts: 'last-write-wins' }, { exact: true, n: 3, r: 2, w: 2 })
+    return { ...mode, home: 'all', durability: 'disk' }
   }
 }

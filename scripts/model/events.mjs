@@ -2,6 +2,7 @@
 
 import { hour, MiB } from './choices.mjs'
 import { checkCount, cleared, flushed, promoted } from './model.mjs'
+import { clearKeys } from './writes.mjs'
 
 /** Changes properties through `setBucket` or `bucket`. The cluster's defaults change between runs. */
 async function change(run, model, properties) {
@@ -22,7 +23,7 @@ export const changes = {
   },
 
   async changeDurability(run, model, { properties }) {
-    if (model.options.exact) return
+    if (model.options.exact || model.options.home) return
     const toMemory = run.state.fitsInMemory && properties.durability !== 'memory'
     await change(run, model, { durability: toMemory ? 'memory' : run.choose.oneOf('os', 'disk') })
   },
@@ -31,15 +32,16 @@ export const changes = {
     if (!model.options.exact) await change(run, model, { dw: run.choose.oneOf(0, 1) })
   },
 
-  async changeConflicts(run, model) {
-    if (model.options.exact) return
-    if (model.options.conflicts === 'siblings') return change(run, model, { conflicts: 'last-write-wins' })
+  async changeConflicts(run, model, { properties }) {
+    if (model.options.exact || model.options.home) return
+    if (properties.conflicts === 'siblings') return change(run, model, { conflicts: 'last-write-wins' })
     await run.repair()
     await change(run, model, { conflicts: 'siblings', indexes: {} })
   },
 
   async changeIndexes(run, model) {
-    if (model.options.conflicts !== 'siblings') await change(run, model, { indexes: run.choose.indexes() })
+    if (model.options.conflicts === 'last-write-wins')
+      await change(run, model, { indexes: run.choose.indexes() })
   },
 
   changeTtl: (run, model) => change(run, model, { ttl: run.choose.oneOf(0, hour) }),
@@ -57,7 +59,8 @@ export const changes = {
   },
 
   async makeExact(run, model, { properties }) {
-    if (properties.conflicts === 'siblings' || properties.durability === 'memory') return
+    if (properties.conflicts === 'siblings' || properties.durability === 'memory' || model.options.home)
+      return
     await run.settle()
     await run.cluster.admin.makeExact(model.name)
     model.options = { ...model.options, exact: true, dw: properties.w }
@@ -65,16 +68,20 @@ export const changes = {
 }
 
 export const operations = {
-  async clear(_run, model, bucket) {
+  async clear(run, model, bucket) {
+    if (model.options.home) return clearKeys(run, model, bucket)
     checkCount(model, await bucket.clear())
     cleared(model)
   },
 
-  async drop({ cluster, choose }, model) {
-    await cluster.admin.dropBucket(model.name)
+  async drop(run, model) {
+    if (model.options.home) return
+    await run.watchers.get(model)?.stop()
+    await run.cluster.admin.dropBucket(model.name)
     cleared(model)
-    model.options = choose.bucketOptions()
-    await cluster.setBucket(model.name, model.options)
+    model.options = run.choose.bucketOptions()
+    await run.cluster.setBucket(model.name, model.options)
+    if (run.watchers.has(model)) await run.watch(model, false)
   },
 
   async flush(run) {

@@ -7,6 +7,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { Choices, hour, MiB } from './choices.mjs'
+import { startHome } from './home.mjs'
 import { newBucket, restarted } from './model.mjs'
 
 const runsPerSeed = 5
@@ -29,6 +30,16 @@ const fixedIn = {
   changeCache: '0.4.0',
   // A node that joined right after another had left was removed in its place.
   resize: '0.4.0',
+  // Deletes of siblings and emptied maps were reported as puts.
+  watch: '0.7.0',
+  // Tombstones and expired values made conditions fail, and counted as siblings.
+  claimAndRelease: '0.7.0',
+  reuseKey: '0.7.0',
+  // With several siblings, `expire` failed, and `keepExpiry` took the expiry of an arbitrary one.
+  changeExpiry: '0.7.0',
+  keepExpiryOfSiblings: '0.7.0',
+  // A backup recorded the number of nodes at the last open.
+  restoreSize: '0.7.0',
 }
 
 /** Describes the build in a folder. */
@@ -41,14 +52,19 @@ export function releaseIn(folder, isPlanted = false) {
   return { folder, version, faults, entry, isPlanted }
 }
 
-function firstState(seed, choose) {
+function firstState(seed, choose, hasHome, mustFit) {
   // The model does not predict evictions, so only histories with small values have buckets in memory.
-  const fitsInMemory = choose.oneOf(true, false)
+  const fitsInMemory = choose.oneOf(true, false) || mustFit
   return {
     seed,
     fitsInMemory,
     sizes: fitsInMemory ? [10, 300] : choose.oneOf([10, 300, 3_000], [10, 3_000, 9_000, 40_000]),
-    buckets: ['x', 'y', 'z'].map((name) => newBucket(name, choose.bucketOptions())),
+    nodes: choose.oneOf(3, 3, 4),
+    buckets: [
+      newBucket('x'),
+      newBucket('y', choose.bucketOptions()),
+      newBucket('z', hasHome ? choose.homedOptions() : choose.bucketOptions()),
+    ],
     counters: newBucket('counters', { durability: 'disk', dw: 1 }),
     cache: newBucket('pages', { keep: 'restart', ttl: hour }),
     versions: 0,
@@ -57,7 +73,7 @@ function firstState(seed, choose) {
   }
 }
 
-function planRuns({ fitsInMemory }, choose, current, earlier) {
+function planRuns({ fitsInMemory, nodes }, choose, current, earlier) {
   const releases = Array.from({ length: runsPerSeed }, () =>
     choose.oneOf(current, current, choose.oneOf(...earlier) ?? current),
   )
@@ -71,12 +87,13 @@ function planRuns({ fitsInMemory }, choose, current, earlier) {
   return releases.map((release, at) => {
     if (choose.below(3) === 0 && !release.faults.includes('changeQuorums')) quorums = choose.quorums()
     const options = {
-      ...(at === 0 && { nodes: 3, partitions: choose.oneOf(8, 16), store }),
+      nodes,
+      ...(at === 0 && { partitions: choose.oneOf(8, 16), store }),
       ...quorums,
       durability: choose.oneOf('disk', 'disk', 'os', fitsInMemory ? 'memory' : 'disk'),
       dw: choose.oneOf(1, 1, 1, 0),
       ttl: choose.oneOf(0, 0, hour),
-      conflicts: choose.oneOf('siblings', 'last-write-wins'),
+      ...(at > 0 && choose.oneOf({}, { conflicts: 'last-write-wins' })),
       clockEntries: choose.oneOf(30, 40),
       threads: choose.oneOf(0, 0, 0, 0, 0, 1, 1, 3),
       memory: (fitsInMemory ? 32 : choose.oneOf(4, 4, 32)) * MiB,
@@ -92,12 +109,21 @@ function planRuns({ fitsInMemory }, choose, current, earlier) {
       ...release,
       number: at + 1,
       options,
-      steps: next ? choose.oneOf(3, 60, 60) : 0,
+      steps: next ? choose.oneOf(3, 70, 70) : 0,
+      watch: choose.oneOf('never', 'at once', 'at once', 'after a repair'),
       end: next ? choose.oneOf(...ends) : 'close',
       // A change of n must be complete before a rollback.
       mustRepair: next?.faults.includes('changeQuorums') && !release.faults.includes('changeQuorums'),
     }
   })
+}
+
+/** A short history takes every kind of write, crashes, and continues once, all without worker threads. */
+function shorten([first, second]) {
+  return [
+    { ...first, hasTour: true, watch: 'after a repair', end: 'kill' },
+    { ...second, watch: 'at once', end: 'close' },
+  ].map((plan) => ({ ...plan, steps: 15, options: { ...plan.options, shared: false, threads: 0 } }))
 }
 
 function command({ folder }, ...args) {
@@ -131,33 +157,47 @@ async function runInChild(state, plan, trace) {
 }
 
 /** Returns a `summary`, or a `failure` with the `steps` that led to it. */
-export async function checkSeed(seed, { scratch, current, earlier = [] }) {
+export async function checkSeed(
+  seed,
+  { scratch, current, earlier = [], isShort = false, fitsInMemory = false },
+) {
   const choose = new Choices(seed, 0)
   const top = mkdtempSync(join(scratch, 'seed-'))
   const [trace, ends] = [[], []]
-  let state = firstState(seed, choose)
+  const hasHome = choose.below(4) === 0 && !isShort && !current.isPlanted && !current.faults.includes('home')
+  let state = firstState(seed, choose, hasHome, fitsInMemory)
+  // scripts/upgrades/check-home.mjs checks that releases can share a home.
+  const plans = planRuns(state, choose, current, hasHome ? [] : earlier)
+  let home
   let dir = join(top, '0')
   try {
-    for (const plan of planRuns(state, choose, current, earlier)) {
+    if (hasHome) home = await startHome(top, current)
+    for (const plan of isShort ? shorten(plans) : plans) {
       trace.push(`  run ${plan.number} of version ${plan.version} with ${JSON.stringify(plan.options)}\n`)
-      const result = await runInChild(state, { ...plan, options: { ...plan.options, dir } }, trace)
+      const options = { ...plan.options, dir, ...(home && { home: home.module }) }
+      const result = await runInChild(state, { ...plan, options }, trace)
       if (result.failure !== undefined) throw new Error(result.failure)
       state = result.state
       for (const model of state.buckets) restarted(model)
-      ends.push(`${plan.version} ${result.end}`)
+      ends.push(`${plan.version}${options.shared ? ' shared' : ''} ${result.end}`)
       if (result.end === 'restore') {
         const backup = `${dir}.rsb`
         dir = join(top, String(plan.number))
-        command(current, 'restore', backup, '--dir', dir, '--nodes', '3', '--partitions', '8')
+        const size = plan.faults.includes('restoreSize') ? ['--nodes', String(options.nodes)] : []
+        if (size.length > 0) state.nodes = options.nodes
+        command(current, 'restore', backup, '--dir', dir, '--partitions', '8', ...size)
       } else if (result.end === 'loseStore') {
         const stores = readdirSync(dir).filter((name) => /^node-\d+$/.test(name))
         rmSync(join(dir, choose.oneOf(...stores)), { recursive: true })
       }
     }
-    return { summary: `${state.steps} steps, ${state.tolerated} transient errors (${ends.join(', ')})` }
+    return {
+      summary: `${state.steps} steps${home ? ' with a home' : ''}, ${state.tolerated} transient errors (${ends.join(', ')})`,
+    }
   } catch (error) {
     return { failure: error.message, steps: trace.join('') }
   } finally {
+    await home?.close()
     rmSync(top, { recursive: true, force: true, maxRetries: 9 })
   }
 }

@@ -24,6 +24,7 @@ export function newBucket(name, options = {}) {
 
 export const candidates = (model, key) => model.rows.get(key) ?? [undefined]
 export const isCertain = (model, key) => candidates(model, key).length === 1
+export const isPresent = (model, key) => candidates(model, key)[0] !== undefined
 
 function addTo(map, key, known, rows) {
   map.set(key, [...new Set([...known, ...rows])])

@@ -2,7 +2,7 @@
 
 import { isTombstone } from '../../dist/core/versions/encoded-object.js'
 
-export const bugs = {
+const storageBugs = {
   'the generation of a cleared bucket is not stored': {
     'client/catalog/buckets-file.js': {
       jsonOf: (jsonOf) => (catalog) => jsonOf({ ...catalog, generations: new Map() }),
@@ -19,9 +19,34 @@ export const bugs = {
         },
     },
   },
+}
+
+const memoryBugs = {
   'a bucket that becomes durable leaves its values in memory': {
     'runtime/node-objects.js': { 'NodeObjects.promote': () => () => {} },
   },
 }
 
-export const plants = (name) => bugs[name]
+const siblingBugs = {
+  'a put discards a live sibling': {
+    'core/versions/dead-siblings.js': { discardedSiblings: () => (local) => local.siblings },
+  },
+  'a watch reports a delete as a put': {
+    'core/protocol/changes-codec.js': {
+      writeChange: (writeChange) => (writer, change) =>
+        writeChange(writer, change.kind === 'delete' ? { ...change, kind: 'put' } : change),
+    },
+  },
+}
+
+/** These steps take long, and do not help to find a bug that shows only after a restart. */
+const without = ['watch', 'reuseKey']
+
+/** Each group of bugs, with the kind of history that must find them. */
+export const searches = [
+  { bugs: siblingBugs, isShort: true },
+  { bugs: storageBugs, without },
+  { bugs: memoryBugs, without, fitsInMemory: true },
+]
+
+export const plants = (name) => searches.find(({ bugs }) => name in bugs).bugs[name]

@@ -18,7 +18,7 @@ function checkOrder(entries, compare) {
     check(compare(entries[at - 1], entries[at]) < 0, `${entries[at].key} is out of order`)
 }
 
-function checkResult(model, key, result) {
+export function checkResult(model, key, result) {
   checkValues(model, key, result)
   const [row] = candidates(model, key)
   if (row !== undefined && isCertain(model, key))
@@ -75,6 +75,8 @@ export const reads = {
     checkEntries(model, entries, matches)
     checkOrder(entries, (a, b) => a.value[field] - b.value[field] || byKey(a, b))
   },
+
+  events: (run, model) => run.checkEvents(model),
 
   async properties(_run, { options }, { properties }) {
     for (const [name, value] of Object.entries(options))

@@ -2,20 +2,28 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { hour } from './choices.mjs'
-import { attempted, candidates, check, checkValue, fullValue, isCertain } from './model.mjs'
+import { attempted, candidates, check, checkValue, fullValue, isCertain, isPresent } from './model.mjs'
 
-const isPresent = (model, key) => candidates(model, key)[0] !== undefined
-const hasSiblings = (model) => model.options.conflicts === 'siblings'
+/** A value that has expired by the time that a replica stores it may be reported as deleted. */
+export const expiryEvents = ['expire', 'delete']
+const hasSiblings = ({ properties }) => properties.conflicts === 'siblings'
 const deletions = (keys) => keys.map((key) => [key, undefined])
 export const fullValues = (rows) => rows.map(([key, row]) => [key, fullValue(row)])
 
-async function contextOf(model, bucket, key) {
-  return hasSiblings(model) ? { context: (await bucket.get(key)).context } : {}
+async function contextOf(bucket, key) {
+  return hasSiblings(bucket) ? { context: (await bucket.get(key)).context } : {}
+}
+
+/** Puts a value, and waits until it has expired. */
+export function putBriefly(bucket, key, row, { ttl = 2, ...options }) {
+  return bucket.put(key, fullValue(row), { ...options, ttl }).finally(() => sleep(ttl + 3))
 }
 
 /** A batch has no contexts, so in a bucket with siblings it writes only absent keys. */
 export function batchOf(run, model, count) {
-  return run.newRows(model, count).filter(([key]) => !hasSiblings(model) || !isPresent(model, key))
+  return run
+    .newRows(model, count)
+    .filter(([key]) => !hasSiblings(run.bucketOf(model)) || !isPresent(model, key))
 }
 
 /** Deletes the keys that a call selects by itself. Uncertain keys among them stay uncertain. */
@@ -25,10 +33,19 @@ function removeAll(run, model, keys, call) {
   return run.write(model, deletions(keys.filter((key) => isCertain(model, key))), call)
 }
 
+/** Clears keys one by one. */
+export function clearKeys(run, model, bucket, options = {}) {
+  const keys = [...model.rows.keys()].filter(
+    (key) => key.startsWith(options.prefix ?? '') && candidates(model, key).some(Boolean),
+  )
+  run.watchers.get(model)?.allowEvents(keys)
+  return removeAll(run, model, keys, () => bucket.clear(options))
+}
+
 export const writes = {
   async put(run, model, bucket) {
     for (const [key, row] of run.newRows(model, 1)) {
-      const options = { ...(await contextOf(model, bucket, key)), ...run.choose.oneOf({}, { ttl: hour }) }
+      const options = { ...(await contextOf(bucket, key)), ...run.choose.oneOf({}, { ttl: hour }) }
       row.expires ||= 'ttl' in options
       await run.write(model, [[key, row]], () => bucket.put(key, fullValue(row), options))
     }
@@ -76,28 +93,37 @@ export const writes = {
 
   async clearPrefix(run, model, bucket) {
     const [prefix] = run.choose.keys(1)
-    const keys = [...model.rows.keys()].filter(
-      (key) => key.startsWith(prefix) && candidates(model, key).some(Boolean),
-    )
-    await removeAll(run, model, keys, () => bucket.clear({ prefix }))
+    await clearKeys(run, model, bucket, { prefix })
   },
 
   async expire(run, model, bucket) {
     for (const [key, row] of run.newRows(model, 1)) {
-      const options = { ...(await contextOf(model, bucket, key)), ttl: 5 }
-      await run.write(model, deletions([key]), () =>
-        bucket.put(key, fullValue(row), options).finally(() => sleep(20)),
+      const options = { ...(await contextOf(bucket, key)), ttl: 5 }
+      await run.write(model, deletions([key]), () => putBriefly(bucket, key, row, options), expiryEvents)
+    }
+  },
+
+  async changeExpiry(run, model, bucket) {
+    for (const key of run.certainKeys(model, 3).filter((each) => isPresent(model, each))) {
+      const [row] = candidates(model, key)
+      const [expiresAt, after] = run.choose.oneOf(
+        [0, { ...row, expires: false }],
+        [Date.now() + 2 * hour, { ...row, expires: true }],
+        [Date.now() - 1_000, undefined],
       )
+      // A write that changes nothing has no event.
+      if (expiresAt === 0 && !row.expires) continue
+      await run.write(model, [[key, after]], () => bucket.expire(key, expiresAt))
     }
   },
 
   async transaction(run, model, bucket) {
-    const rows = run.newRows(model, 3)
-    if (!model.options.exact || rows.length === 0) return
-    const change = (values) =>
+    const rows = run.newRows(model, 3).map(([key, row]) => [key, run.choose.oneOf(row, row, undefined)])
+    if (!model.options.exact || model.options.home || rows.length === 0) return
+    const change = (values, { remove }) =>
       rows.map(([key, row], at) => {
         checkValue(model, key, values[at])
-        return fullValue(row)
+        return row === undefined ? remove() : fullValue(row)
       })
     const keys = rows.map(([key]) => [bucket, key])
     await run.write(model, rows, () => run.cluster.update(keys, change))
