@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vitest/config'
+import { conflictModes } from './test/support/conflict-modes.js'
 
 const named = (kind: string) => `test/**/*.${kind}.test.ts`
 const needsBuild = named('{smoke,system,long}')
@@ -40,17 +41,31 @@ const fromSource = (test: object) => ({
   test,
 })
 
-/** Whole suites need the build anyway, and it runs faster: transformed modules call each other via getters. */
+/**
+ * Whole suites need the build anyway, and it runs faster: transformed modules call each other via getters.
+ */
 const singleThreaded = process.env.RINGSPUN_FROM === 'dist' ? fromBuild : fromSource
 
-/** The clock of ringspun/testing is process-wide, so each file that moves it gets a process of its own. */
+/**
+ * The clock of ringspun/testing is process-wide, so each file that moves it gets a process of its own. The
+ * files that import conflict-modes.ts run again in each mode other than the default.
+ */
 function onRealThreads(name: string, ...more: string[]) {
-  const movesClock = testFiles.filter(
-    (file) => file.endsWith(`.${name}.test.ts`) && readFileSync(file, 'utf8').includes('/testing.js'),
-  )
+  const importing = (module: string) =>
+    testFiles.filter(
+      (file) => file.endsWith(`.${name}.test.ts`) && readFileSync(file, 'utf8').includes(module),
+    )
+  const [movesClock, inAllModes] = [importing('/testing.js'), importing('/conflict-modes.js')]
+  const projects = (name: string, include: string[], withClock: string[], env = {}) => [
+    fromBuild({ name, include, exclude: withClock, env, retry, isolate: false }),
+    fromBuild({ name: `${name}-clock`, include: withClock, env, retry }),
+  ]
+  const both = inAllModes.filter((file) => movesClock.includes(file))
   return [
-    fromBuild({ name, include: [named(name), ...more], exclude: movesClock, retry, isolate: false }),
-    fromBuild({ name: `${name}-clock`, include: movesClock, retry }),
+    ...projects(name, [named(name), ...more], movesClock),
+    ...conflictModes
+      .slice(1)
+      .flatMap((mode) => projects(`${name}-${mode}`, inAllModes, both, { RINGSPUN_CONFLICTS: mode })),
   ]
 }
 

@@ -1,4 +1,4 @@
-// Runs a suite of tests on any platform. vitest.config.ts assigns each test file to one project.
+// Runs a suite of tests on any platform. vitest.config.ts assigns the test files to projects.
 //
 //     node scripts/run-tests.mjs SUITE [OPTIONS OF VITEST]
 

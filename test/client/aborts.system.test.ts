@@ -4,9 +4,10 @@
 import { getEventListeners } from 'node:events'
 import { describe, expect, test } from 'vitest'
 import { RingspunError } from '../../dist/index.js'
+import { conflicts } from '../support/conflict-modes.js'
 import { errorOf, expectRefused, openShared, openSmall } from './helpers.js'
 
-const cluster = await openShared()
+const cluster = await openShared({ conflicts })
 
 describe('an abort', () => {
   test('before the call sends nothing', async () => {
@@ -21,7 +22,7 @@ describe('an abort', () => {
   test('in flight refuses a read and leaves a write indeterminate', async () => {
     // With server routing, reads go to a node. With the default routing, this thread could respond from
     // shared memory at once.
-    const cluster = await openSmall({ routing: 'server' })
+    const cluster = await openSmall({ conflicts, routing: 'server' })
     const bucket = cluster.bucket<string>('in-flight')
     const controller = new AbortController()
     const put = bucket.put('k', 'v', { signal: controller.signal })
@@ -68,7 +69,7 @@ describe('an abort', () => {
 
 describe('a closed cluster', () => {
   test('refuses every request, and a second close returns the same promise', async () => {
-    const cluster = await openSmall()
+    const cluster = await openSmall({ conflicts })
     const bucket = cluster.bucket('closed')
     await bucket.put('k', 'v')
     const closing = cluster.close()
@@ -82,7 +83,7 @@ describe('a closed cluster', () => {
   })
 
   test('completes the requests that were in flight when close was called', async () => {
-    const cluster = await openSmall()
+    const cluster = await openSmall({ conflicts })
     const bucket = cluster.bucket<number>('closing')
     const puts = Array.from({ length: 500 }, (_, i) => bucket.put(`k${i}`, i))
     await cluster.close()

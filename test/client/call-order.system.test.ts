@@ -1,11 +1,13 @@
 // The writes of one thread to one key take effect in call order, whether or not the caller awaits them.
 
 import { expect, test } from 'vitest'
+import { conflicts } from '../support/conflict-modes.js'
 import { errorOf, expectRefused, openShared, openSmall } from './helpers.js'
 
+/** Only last-write-wins buckets merge queued puts, and show their order in the stored value. */
 const lastWins = { conflicts: 'last-write-wins' } as const
 const patient = { timeout: 60_000 }
-const cluster = await openShared(lastWins)
+const cluster = await openShared({ conflicts })
 const routed = await openShared({ ...lastWins, routing: 'server' })
 
 function times<R>(length: number, make: (at: number) => R): R[] {
@@ -13,7 +15,7 @@ function times<R>(length: number, make: (at: number) => R): R[] {
 }
 
 test('merged puts each report what they replaced, and only the last context is current', async () => {
-  const bucket = cluster.bucket<number>('merged', { w: 3 })
+  const bucket = cluster.bucket<number>('merged', { ...lastWins, w: 3 })
   const results = await Promise.all([
     bucket.put('k', 1),
     bucket.put('k', 2),
@@ -28,14 +30,15 @@ test('merged puts each report what they replaced, and only the last context is c
   await replace(4)
 })
 
-test('thirty thousand puts and additions on one key need few versions', async () => {
-  const bucket = cluster.bucket<number>('hot')
-  const puts = await Promise.all(times(30_000, (at) => bucket.put('put', at, patient)))
-  expect((await bucket.get('put')).value).toBe(29_999)
-  expect(new Set(puts.map((put) => (put as unknown as { stamp: number }).stamp)).size).toBe(2)
-  const sums = await Promise.all(times(5_000, () => bucket.counter('sum').add(1, patient)))
-  expect(sums).toEqual(times(5_000, (at) => at + 1))
-})
+if (conflicts === 'last-write-wins')
+  test('thirty thousand puts and additions on one key need few versions', async () => {
+    const bucket = cluster.bucket<number>('hot')
+    const puts = await Promise.all(times(30_000, (at) => bucket.put('put', at, patient)))
+    expect((await bucket.get('put')).value).toBe(29_999)
+    expect(new Set(puts.map((put) => (put as unknown as { stamp: number }).stamp)).size).toBe(2)
+    const sums = await Promise.all(times(5_000, () => bucket.counter('sum').add(1, patient)))
+    expect(sums).toEqual(times(5_000, (at) => at + 1))
+  })
 
 test('a write is ordered after every entry of an earlier batch, however large', async () => {
   const bucket = cluster.bucket<string>('batches')
@@ -50,7 +53,8 @@ test('a write is ordered after every entry of an earlier batch, however large', 
     bucket.update('k1999', (value) => value ?? 'recreated', patient),
   ])
   const found = await bucket.getMany(['k0', 'k1999', 'k2998', 'k2999'])
-  expect(found.map(({ value }) => value)).toEqual([undefined, 'recreated', 'batch', 'later'])
+  const last = conflicts === 'siblings' ? ['batch', 'later'] : ['later']
+  expect(found.map(({ values }) => values)).toEqual([[], ['recreated'], ['batch'], last])
 })
 
 test('a failed batch releases the keys that it had not reached', async () => {
@@ -90,13 +94,13 @@ test('a write that is aborted in flight is not overtaken', async () => {
 })
 
 test('a write with explain keeps its place in the order', async () => {
-  const bucket = cluster.bucket<number>('explained')
+  const bucket = cluster.bucket<number>('explained', lastWins)
   await Promise.all([bucket.put('k', 1, { explain: true }), bucket.put('k', 2)])
   expect((await bucket.get('k')).value).toBe(2)
 })
 
 test('close finishes the writes that are waiting, and refuses new ones', async () => {
-  const own = await openSmall(lastWins)
+  const own = await openSmall({ conflicts })
   const bucket = own.bucket<unknown>('closing')
   const large = Buffer.alloc(500_000)
   const writes = [

@@ -3,6 +3,7 @@
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { type Bucket, Cluster } from '../../dist/index.js'
+import { conflicts } from '../support/conflict-modes.js'
 import { errorOf, small } from './helpers.js'
 
 let cluster: Cluster
@@ -15,7 +16,7 @@ const waits = { timeout: 60_000 }
 
 beforeAll(async () => {
   cluster = await Cluster.open({ ...small, memory: 128 * 1024 * 1024 })
-  bucket = cluster.bucket('taken', { conflicts: 'last-write-wins' })
+  bucket = cluster.bucket('taken', { conflicts })
   await bucket.putMany(
     names.map((name, i) => [name, i] as const),
     waits,
@@ -36,7 +37,7 @@ describe('arguments are copied at the call', () => {
   })
 
   test('the entries, keys and values of putMany', async () => {
-    const own = cluster.bucket<Uint8Array>('taken.bytes', { conflicts: 'last-write-wins' })
+    const own = cluster.bucket<Uint8Array>('taken.bytes', { conflicts })
     const entries = names.map((name) => [Buffer.from(name), Buffer.from(name)] as [Buffer, Buffer])
     const asked = own.putMany(entries, waits)
     for (const [key, value] of entries.splice(0)) {

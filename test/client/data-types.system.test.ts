@@ -4,18 +4,19 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { openCluster, quick, temporary } from '../runtime/threads/cluster-helpers.js'
+import { conflicts, overwrite } from '../support/conflict-modes.js'
 import { expectRefused, openShared } from './helpers.js'
 
-const cluster = await openShared()
+const cluster = await openShared({ conflicts })
 
 test('a counter adds, continues from a put, enforces its bounds, and applies an addition with an id only once', async () => {
-  const bucket = cluster.bucket('counters', { conflicts: 'last-write-wins' })
+  const bucket = cluster.bucket('counters')
   const counter = bucket.counter('n')
   expect(await counter.get()).toBe(0)
   expect(await counter.add()).toBe(1)
   expect(await counter.add(41)).toBe(42)
   expect((await bucket.get('n')).value).toBe(42)
-  await bucket.put('n', 10)
+  await overwrite(bucket, 'n', 10)
   expect(await counter.add(-1, { min: 9 })).toBe(9)
   const refusal = await expectRefused(() => counter.add(-1, { min: 9 }), 'condition-failed')
   expect(refusal.message).toMatch(
@@ -78,7 +79,7 @@ test('an operation that creates a key can set its expiry, and later operations p
 test('the first CRDT operation marks the directory as needing data types, and its result survives a restart', async () => {
   const dir = temporary()
   const needs = () => JSON.parse(readFileSync(join(dir, 'ringspun.json'), 'utf8')).needs
-  const cluster = await openCluster({ dir })
+  const cluster = await openCluster({ dir, conflicts })
   await cluster.bucket('b').put('k', 1)
   expect(needs()).toEqual([])
   await cluster.bucket('b').counter('k').add(2)
@@ -88,30 +89,32 @@ test('the first CRDT operation marks the directory as needing data types, and it
   expect(await again.bucket('b').counter('k').add(3)).toBe(6)
 })
 
-test('a read of a counter, map or set is refused if fewer than pr primaries respond', async () => {
-  const own = await openCluster({ ...quick, nodes: 4, threads: 0, timeout: 20_000 })
-  const bucket = own.bucket('strict', { conflicts: 'last-write-wins' })
-  const keys = Array.from({ length: 12 }, (_, at) => `k${at}`)
-  const outcomes = (read: (key: string) => Promise<unknown>) =>
-    Promise.all(
-      keys.map((key) =>
-        read(key).then(
-          () => 'answered',
-          ({ code }) => code,
+// This test waits for several timeouts, so it runs in only one mode.
+if (conflicts === 'last-write-wins')
+  test('a read of a counter, map or set is refused if fewer than pr primaries respond', async () => {
+    const own = await openCluster({ ...quick, nodes: 4, threads: 0, timeout: 20_000 })
+    const bucket = own.bucket('strict', { conflicts })
+    const keys = Array.from({ length: 12 }, (_, at) => `k${at}`)
+    const outcomes = (read: (key: string) => Promise<unknown>) =>
+      Promise.all(
+        keys.map((key) =>
+          read(key).then(
+            () => 'answered',
+            ({ code }) => code,
+          ),
         ),
-      ),
-    )
-  own.faults.isolate(1)
-  // A fallback's hint counts toward r, but not toward pr.
-  for (const key of keys) await bucket.counter(key).add(1, { w: 3 })
-  const strict = { r: 3, pr: 3 }
-  const expected = await outcomes((key) => bucket.get(key, strict))
-  expect(expected).toContain('unavailable')
-  expect(await outcomes((key) => bucket.counter(key).get({ r: 3 }))).not.toContain('unavailable')
-  expect(await outcomes((key) => bucket.counter(key).get(strict))).toEqual(expected)
-  // The key holds a counter, so a read that gets its quorum fails with another code.
-  const refused = (codes: string[]) => codes.map((code) => code === 'unavailable')
-  expect(refused(await outcomes((key) => bucket.map(key).all(strict)))).toEqual(refused(expected))
-  expect(refused(await outcomes((key) => bucket.set(key).has('a', strict)))).toEqual(refused(expected))
-  own.faults.heal()
-})
+      )
+    own.faults.isolate(1)
+    // A fallback's hint counts toward r, but not toward pr.
+    for (const key of keys) await bucket.counter(key).add(1, { w: 3 })
+    const strict = { r: 3, pr: 3 }
+    const expected = await outcomes((key) => bucket.get(key, strict))
+    expect(expected).toContain('unavailable')
+    expect(await outcomes((key) => bucket.counter(key).get({ r: 3 }))).not.toContain('unavailable')
+    expect(await outcomes((key) => bucket.counter(key).get(strict))).toEqual(expected)
+    // The key holds a counter, so a read that gets its quorum fails with another code.
+    const refused = (codes: string[]) => codes.map((code) => code === 'unavailable')
+    expect(refused(await outcomes((key) => bucket.map(key).all(strict)))).toEqual(refused(expected))
+    expect(refused(await outcomes((key) => bucket.set(key).has('a', strict)))).toEqual(refused(expected))
+    own.faults.heal()
+  })

@@ -7,14 +7,15 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Cluster } from '../../dist/index.js'
 import { all, temporary } from '../runtime/threads/cluster-helpers.js'
+import { conflicts } from '../support/conflict-modes.js'
 import { expectRefused, small } from './helpers.js'
 
 let cluster: Cluster
 let onDisk: Cluster
 const dir = mkdtempSync(join(tmpdir(), 'ringspun-test-'))
 beforeAll(async () => {
-  cluster = await Cluster.open(small)
-  onDisk = await Cluster.open({ ...small, dir })
+  cluster = await Cluster.open({ ...small, conflicts })
+  onDisk = await Cluster.open({ ...small, conflicts, dir })
 })
 afterAll(async () => {
   await Promise.all([cluster.close(), onDisk.close()])
@@ -111,7 +112,7 @@ test('deleteMany deletes all its keys, or none if one key is invalid', async () 
 })
 
 test('each entry of putMany can have its own expiry', async () => {
-  const bucket = cluster.bucket<number>('entries', { conflicts: 'last-write-wins' })
+  const bucket = cluster.bucket<number>('entries')
   const at = Date.now() + 3_600_000
   await bucket.putMany(
     [
@@ -132,7 +133,7 @@ test('each entry of putMany can have its own expiry', async () => {
 
 test("a bucket's default expiry applies to puts, and survives a restart", async () => {
   const dir = temporary()
-  const first = await Cluster.open({ ...small, dir })
+  const first = await Cluster.open({ ...small, conflicts, dir })
   const bucket = first.bucket<number>('sessions', { ttl: 60_000 })
   const expiryOf = async (key: string) =>
     Math.round(((await bucket.get(key)).expiresAt - Date.now()) / 60_000)

@@ -3,9 +3,10 @@
 import { tracingChannel } from 'node:diagnostics_channel'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { Explanation } from '../../dist/index.js'
+import { conflicts } from '../support/conflict-modes.js'
 import { errorOf, expectRefused, openShared } from './helpers.js'
 
-const cluster = await openShared({ conflicts: 'last-write-wins' })
+const cluster = await openShared({ conflicts })
 
 describe('the channel ringspun:request', () => {
   /** Records each event on the channel as one line, until the test finishes. */
@@ -77,7 +78,8 @@ describe('the channel ringspun:request', () => {
 
 describe('a request with explain', () => {
   test('reports which nodes were queried, and their responses', async () => {
-    const orders = cluster.bucket<number>('explained')
+    // Only a direct put shows the messages to the replicas.
+    const orders = cluster.bucket<number>('explained', { conflicts: 'last-write-wins' })
     // Any replica may be the first to respond to the get, so all of them need the value.
     const put = await orders.put('o-1', 1, { explain: true, w: 3 })
     expect(put.explanation?.exchanges.map(({ message }) => message)).toContain(
@@ -93,7 +95,7 @@ describe('a request with explain', () => {
   })
 
   test('explains a refusal, and each attempt of an update', async () => {
-    const orders = cluster.bucket<number>('explained')
+    const orders = cluster.bucket<number>('attempts')
     await orders.put('o-2', 1)
     const refusal = await errorOf(() => orders.put('o-2', 2, { condition: 'absent', explain: true }))
     expect(refusal).toMatchObject({ code: 'condition-failed', explanation: { operation: 'put', key: 'o-2' } })

@@ -2,9 +2,10 @@
 
 import { inspect } from 'node:util'
 import { expect, test } from 'vitest'
+import { conflicts, overwrite } from '../support/conflict-modes.js'
 import { expectRefused, openShared } from './helpers.js'
 
-const cluster = await openShared({ conflicts: 'last-write-wins' })
+const cluster = await openShared({ conflicts })
 
 function copiesOf(result: object | undefined): unknown[] {
   return [{ ...result }, JSON.parse(JSON.stringify(result)), structuredClone(result)]
@@ -35,7 +36,7 @@ test('a write result keeps `context` and `previous` in a copy', async () => {
   const bucket = cluster.bucket<number>('writes')
   const first = await bucket.put('k', 1)
   for (const copy of copiesOf(first)) expect(copy).toMatchObject({ context: first.context, previous: [] })
-  const second = await bucket.put('k', 2, { returnPrevious: true })
+  const second = await overwrite(bucket, 'k', 2, { returnPrevious: true })
   for (const copy of copiesOf(second)) expect(copy).toMatchObject({ context: second.context, previous: [1] })
   expect(inspect(second)).toContain('previous: [ 1 ]')
   const updated = await bucket.update('k', () => 3)

@@ -8,6 +8,7 @@ import { createContext, runInContext } from 'node:vm'
 import fc from 'fast-check'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { type Bucket, Cluster, RingspunError } from '../../dist/index.js'
+import { conflicts, overwrite } from '../support/conflict-modes.js'
 import { errorOf, expectRefused, small } from './helpers.js'
 
 let cluster: Cluster
@@ -15,7 +16,7 @@ let bucket: Bucket<unknown>
 
 beforeAll(async () => {
   cluster = await Cluster.open({ ...small, memory: 64 * 1024 * 1024 })
-  bucket = cluster.bucket('values', { conflicts: 'last-write-wins' })
+  bucket = cluster.bucket('values', { conflicts })
 })
 afterAll(() => cluster.close())
 
@@ -136,8 +137,8 @@ test('every value that put accepts round-trips, and a refused value changes noth
   const whole = anything.filter(({ put }) => put !== hole && put !== undefined)
   await fc.assert(
     fc.asyncProperty(whole, async ({ put, back }) => {
-      await bucket.put('k', 'before')
-      const error = await errorOf(() => bucket.put('k', put))
+      await overwrite(bucket, 'k', 'before')
+      const error = await errorOf(() => overwrite(bucket, 'k', put))
       const { value } = await bucket.get('k')
       if (back === refused) {
         expect(error).toBeInstanceOf(RingspunError)
@@ -184,9 +185,11 @@ test('a getter that itself calls put corrupts neither value', async () => {
   expect((await bucket.get('inner')).value).toEqual({ text: 'y'.repeat(1000) })
 })
 
-test("a cluster works in a thread with jsdom's globals", () => {
-  const script = fileURLToPath(new URL('./jsdom-child.mjs', import.meta.url))
-  const { status, stderr } = spawnSync(process.execPath, [script], { encoding: 'utf8', timeout: 120_000 })
-  expect(stderr).toBe('')
-  expect(status).toBe(0)
-})
+// The child process chooses its own options.
+if (conflicts === 'siblings')
+  test("a cluster works in a thread with jsdom's globals", () => {
+    const script = fileURLToPath(new URL('./jsdom-child.mjs', import.meta.url))
+    const { status, stderr } = spawnSync(process.execPath, [script], { encoding: 'utf8', timeout: 120_000 })
+    expect(stderr).toBe('')
+    expect(status).toBe(0)
+  })

@@ -5,8 +5,9 @@ import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { type Bucket, Cluster } from '../../dist/index.js'
 import { openCluster, quick, temporary, until } from '../runtime/threads/cluster-helpers.js'
+import { conflicts, overwrite } from '../support/conflict-modes.js'
 
-const options = { threads: 0, nodes: 4, conflicts: 'last-write-wins', timeout: 30_000 } as const
+const options = { threads: 0, nodes: 4, conflicts, timeout: 30_000 } as const
 const keys = Array.from({ length: 200 }, (_, at) => `k${at}`).sort()
 const one = { n: 1, r: 1, w: 1 }
 const three = { n: 3, r: 2, w: 2 }
@@ -53,7 +54,7 @@ test.each(['owning', 'attached'])(
     await cluster.admin.repair()
     expect(cluster.status().partitionsToCopy).toBe(0)
     await bucket.deleteMany(keys.slice(100))
-    await fill(bucket, 'new', keys.slice(0, 100))
+    await Promise.all(keys.slice(0, 100).map((key) => overwrite(bucket, key, 'new')))
     await expectValues(cluster.bucket('users', three), 'new', keys.slice(0, 100))
     await cluster.admin.repair()
     expect(await cluster.verify()).toMatchObject({ equal: true })
@@ -91,6 +92,7 @@ test('counters keep their sums, and a bucket can become exact or be dropped duri
   const cluster = await openCluster({ ...options, dir: temporary(), n: 1 })
   const increment = () => Promise.all(keys.map((key) => cluster.bucket('sums').counter(key).add(1)))
   await increment()
+  cluster.bucket('exact', { conflicts: 'last-write-wins' })
   for (const name of ['exact', 'dropped']) await fill(cluster.bucket(name), 'value')
   for (const name of ['sums', 'exact', 'dropped']) cluster.bucket(name, three)
   const [sums] = await Promise.all([

@@ -5,6 +5,7 @@ import { once } from 'node:events'
 import { MessageChannel, Worker } from 'node:worker_threads'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { type Bucket, Cluster, type GetResult } from '../../dist/index.js'
+import { conflicts } from '../support/conflict-modes.js'
 import { small } from './helpers.js'
 
 interface Photo {
@@ -21,8 +22,8 @@ const bytesOf = (length: number) => Buffer.from(Array.from({ length }, (_, i) =>
 
 beforeAll(async () => {
   cluster = await Cluster.open({ ...small, memory: 64 * 1024 * 1024 })
-  photos = cluster.bucket('photos', { conflicts: 'last-write-wins' })
-  raw = cluster.bucket('raw', { conflicts: 'last-write-wins' })
+  photos = cluster.bucket('photos', { conflicts })
+  raw = cluster.bucket('raw', { conflicts })
   for (const length of lengths) {
     // The keys also vary in length. Some values expire, because those take a different read path.
     const ttl = length % 2 === 0 ? {} : { ttl: 600_000 }

@@ -1,9 +1,10 @@
 // `home` and `explain` are validated like every other option, on every call.
 
 import { expect, test } from 'vitest'
+import { conflicts } from '../support/conflict-modes.js'
 import { expectRefused, openShared } from './helpers.js'
 
-const cluster = await openShared({ conflicts: 'last-write-wins' })
+const cluster = await openShared({ conflicts })
 const bucket = cluster.bucket<number>('options')
 
 type Call = (options: object) => Promise<unknown>
@@ -11,11 +12,9 @@ type Call = (options: object) => Promise<unknown>
 const explained: Record<string, Call> = {
   get: (options) => bucket.get('k', options),
   put: (options) => bucket.put('k', 1, options),
-  update: (options) => bucket.update('k', () => 2, options),
+  update: (options) => bucket.update('k', () => 1, options),
   expire: (options) => bucket.put('k', 1).then(() => bucket.expire('k', 0, options)),
   delete: (options) => bucket.delete('k', options),
-  'delete of siblings': (options) =>
-    cluster.bucket('siblings', { conflicts: 'siblings' }).delete('k', options),
 }
 
 const all: Record<string, Call> = {

@@ -3,6 +3,7 @@
 
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { Cluster } from '../../dist/index.js'
+import { conflicts } from '../support/conflict-modes.js'
 import { small } from './helpers.js'
 
 const count = 4000
@@ -10,7 +11,7 @@ const stored = Array.from({ length: count }, (_, i) => `k:${i}`).sort()
 
 let cluster: Cluster
 beforeAll(async () => {
-  cluster = await Cluster.open({ ...small, partitions: 128 })
+  cluster = await Cluster.open({ ...small, conflicts, partitions: 128 })
   await cluster.bucket<number>('full').putMany(
     stored.map((key) => [key, 1] as const),
     { w: 3, timeout: 30_000 },

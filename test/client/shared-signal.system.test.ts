@@ -2,6 +2,7 @@
 
 import { getEventListeners } from 'node:events'
 import { expect, test } from 'vitest'
+import { conflicts } from '../support/conflict-modes.js'
 import { errorOf, openShared } from './helpers.js'
 
 const cluster = await openShared()
@@ -9,7 +10,7 @@ const many = <T>(make: (index: number) => T): T[] => Array.from({ length: 50 }, 
 
 /** Starts 50 waits of each kind. They end after `finish` or when the signal is aborted. */
 async function startWaits(name: string, signal: AbortSignal) {
-  const bucket = cluster.bucket<number>(name, { conflicts: 'last-write-wins' })
+  const bucket = cluster.bucket<number>(name, { conflicts })
   const gate = withResolvers()
   const subscriptions = await Promise.all(many(() => cluster.subscribe(name, { signal })))
   const streams = [...subscriptions, ...many(() => bucket.watch({ signal }))]

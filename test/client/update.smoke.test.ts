@@ -5,9 +5,10 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { tracingChannel } from 'node:diagnostics_channel'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
+import { conflicts, overwrite } from '../support/conflict-modes.js'
 import { errorOf, expectRefused, openShared } from './helpers.js'
 
-const cluster = await openShared({ conflicts: 'last-write-wins' })
+const cluster = await openShared({ conflicts })
 const numbers = cluster.bucket<number>('numbers')
 const increment = (value = 0) => value + 1
 
@@ -36,20 +37,17 @@ test('updates that are called together run once each, in order, and share their 
   expect(puts).toBeLessThan(64)
 })
 
-test.each(['last-write-wins', 'siblings'] as const)(
-  'only the context of the last merged update is current (%s)',
-  async (conflicts) => {
-    const bucket = cluster.bucket<number>(conflicts, { conflicts })
-    const [first, second, third] = await Promise.all(
-      [increment, increment, () => undefined].map((change) => bucket.update('k', change)),
-    )
-    expect(third).toMatchObject({ written: false, value: 2 })
-    const replace = (context: string | undefined) => bucket.put('k', 9, { condition: 'unchanged', context })
-    await expectRefused(() => replace(first?.context), 'condition-failed')
-    await replace(second?.context)
-    expect((await bucket.get('k')).values).toEqual([9])
-  },
-)
+test('only the context of the last merged update is current', async () => {
+  const bucket = cluster.bucket<number>('contexts')
+  const [first, second, third] = await Promise.all(
+    [increment, increment, () => undefined].map((change) => bucket.update('k', change)),
+  )
+  expect(third).toMatchObject({ written: false, value: 2 })
+  const replace = (context: string | undefined) => bucket.put('k', 9, { condition: 'unchanged', context })
+  await expectRefused(() => replace(first?.context), 'condition-failed')
+  await replace(second?.context)
+  expect((await bucket.get('k')).values).toEqual([9])
+})
 
 test('modifying the argument affects neither the result nor another update', async () => {
   const stock = cluster.bucket<{ left: number }>('stock')
@@ -170,7 +168,7 @@ test('functions that delete their own key after an await do not hold each other 
 test('`tries` limits the calls of the function', async () => {
   let calls = 0
   const interfere = async () => {
-    await numbers.put('tries', ++calls)
+    await overwrite(numbers, 'tries', ++calls)
     return 0
   }
   await expectRefused(() => numbers.update('tries', interfere, { tries: 3 }), 'condition-failed')

@@ -4,11 +4,12 @@ import { expect, test } from 'vitest'
 import { clock } from '../../../dist/client/testing/testing.js'
 import type { Bucket } from '../../../dist/index.js'
 import { openSmall } from '../../client/helpers.js'
+import { conflicts, overwrite } from '../../support/conflict-modes.js'
 import { folderOfFile } from '../../support/end-of-file.js'
 
 const ttl = 240_000
 const open = (dir: string) =>
-  openSmall({ dir, memory: 8 * 1024 * 1024, threads: 1, conflicts: 'last-write-wins', durability: 'os' })
+  openSmall({ dir, memory: 8 * 1024 * 1024, threads: 1, conflicts, durability: 'os' })
 const keys = Array.from({ length: 600 }, (_, at) => `key ${at}`).sort()
 
 /** Starts a watch. The result advances the clock by `ttl`, and returns the next `count` expired keys. */
@@ -35,9 +36,9 @@ test('a key from before a restart expires once, at its latest expiry, unless it 
   await first.close()
   const bucket = (await open(dir)).bucket('timers')
   const expire = await watchExpiries(bucket)
-  await bucket.put('renewed', 2, { ttl: 2 * ttl })
+  await overwrite(bucket, 'renewed', 2, { ttl: 2 * ttl })
   await bucket.put('new', 2, { ttl })
-  await bucket.put('kept', 2)
+  await overwrite(bucket, 'kept', 2)
   await bucket.delete('deleted')
   expect(await expire(keys.length + 1)).toEqual([...keys, 'new'])
   expect(await expire(1)).toEqual(['renewed'])

@@ -6,8 +6,8 @@ import { Worker } from 'node:worker_threads'
 import { afterAll, expect, onTestFinished, test } from 'vitest'
 import { type BucketEvent, Cluster } from '../../../dist/index.js'
 import { openSmall, small } from '../../client/helpers.js'
+import { conflicts } from '../../support/conflict-modes.js'
 
-const conflicts = 'last-write-wins'
 const shared = await Cluster.open(small)
 afterAll(() => shared.close())
 
@@ -63,7 +63,9 @@ test('a read after an event sees its write', async () => {
   const bucket = cluster.bucket<number>('watched')
   const write = await writer(cluster)
   const written = (async () => {
-    for (let i = 1; i <= 300; i++) await write('put', 'k', i)
+    let context: string | undefined
+    for (let i = 1; i <= 300; i++)
+      context = await write('put', 'k', i, conflicts === 'siblings' ? { context } : {})
   })()
   // The test ends only if the read after the last event returns the last write.
   let last = 0

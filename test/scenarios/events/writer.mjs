@@ -8,6 +8,6 @@ const bucket = cluster.bucket('watched')
 parentPort.on('message', async ([method, ...args]) => {
   const on = method === 'publish' ? cluster : bucket
   const result = await on[method](...args)
-  parentPort.postMessage(method === 'publish' ? result : method)
+  parentPort.postMessage(method === 'publish' ? result : result.context)
 })
 parentPort.postMessage('ready')

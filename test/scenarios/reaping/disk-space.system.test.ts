@@ -7,6 +7,7 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import type { LocalCluster } from '../../../dist/owner/cluster/cluster.js'
 import { openCluster } from '../../../dist/owner/cluster/open-cluster.js'
 import { temporary } from '../../runtime/threads/cluster-helpers.js'
+import { conflicts } from '../../support/conflict-modes.js'
 import { availableStores } from '../../support/stores.js'
 
 const timeout = 60_000
@@ -28,7 +29,7 @@ describe.each(availableStores)('on %s', { timeout: 120_000 }, (store) => {
 
   async function open(dir: string, command?: object): Promise<LocalCluster> {
     const cluster = await openCluster(
-      { ...options, dir, conflicts: 'last-write-wins', cleanupMs: 7_500 },
+      { ...options, dir, conflicts, cleanupMs: 7_500 },
       undefined,
       undefined,
       command,

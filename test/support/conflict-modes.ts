@@ -1,0 +1,22 @@
+// Runs the tests of a feature in both conflict modes. vitest.config.ts runs each smoke or system test file
+// that imports this module once for every row of `conflictModes`.
+
+import type { Bucket, PutOptions, WriteResult } from '../../dist/index.js'
+
+/** The first row is the mode of a bucket with default options. */
+export const conflictModes = ['siblings', 'last-write-wins'] as const
+
+/** The mode of this run of the test file. */
+export const conflicts =
+  conflictModes.find((mode) => mode === process.env['RINGSPUN_CONFLICTS']) ?? conflictModes[0]
+
+/** Replaces a key's value as an application would in the bucket's mode. */
+export async function overwrite<T>(
+  bucket: Bucket<T>,
+  key: string,
+  value: T,
+  options: PutOptions = {},
+): Promise<WriteResult<T>> {
+  if (bucket.properties.conflicts !== 'siblings') return bucket.put(key, value, options)
+  return bucket.put(key, value, { ...options, context: (await bucket.get(key)).context })
+}
