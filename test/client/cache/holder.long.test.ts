@@ -33,7 +33,8 @@ describe.each(['memory', 'socket'] as const)('with the transport %s', (transport
   test('calls share a loader while the holder is suspended, but not after a later delete', async () => {
     const { cluster, options, signal, logs } = await open()
     const { callers, origin } = await openCallers(options, 2, 'users')
-    const cache = cluster.cache<string>('users')
+    // With shared memory, only a kept cache depends on the holder.
+    const cache = cluster.cache<string>('users', { keep: transport === 'memory' ? 'restart' : 'process' })
     await cache.set('hit', 'cached')
     if (transport === 'memory') await until('memory has the entry', () => cache.peek('hit') !== undefined)
     signal('SIGSTOP')
@@ -93,7 +94,8 @@ describe.each(['memory', 'socket'] as const)('with the transport %s', (transport
     const total = (field: 'gets' | 'puts' | 'replications') =>
       cluster.status().nodes.reduce((sum, node) => sum + node[field], 0)
     const writes = () => total('puts') + total('replications')
-    await until('the writes are counted', () => writes() >= 470)
+    // From the cache front, a node stores only the last write of each key.
+    await until('the writes are counted', () => writes() >= (transport === 'memory' ? 270 : 470))
     // A node that is briefly slow is read by message. Each needless request would add 200.
     expect(writes() + total('gets')).toBeLessThan(480 + 150)
   })
