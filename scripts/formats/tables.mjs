@@ -147,6 +147,37 @@ async function cacheTables() {
   })
 }
 
+async function cacheFront() {
+  const { FrontMemory, createFront, frontShape } = await load('runtime/front/memory')
+  const { FrontClient } = await load('runtime/front/client')
+  const { FrontDrain } = await load('runtime/front/drain')
+  const { FrontLogs } = await load('runtime/front/logs')
+  const { beginTerm } = await load('runtime/front/handover')
+  const { KeyWords } = await load('core/ring/key-words')
+  const { createRing } = await load('core/ring/ring')
+  const ring = createRing({ epoch: 5, partitions, nodes: [2], copies: 1, hash: 'halfsip', seed: [1, 2] })
+  const buffer = createFront(frontShape(partitions, 2 ** 20))
+  const memory = new FrontMemory(buffer)
+  const drain = new FrontDrain(memory, { node: 2, sink: { store() {} }, wake() {} })
+  const open = () =>
+    new FrontClient({ settledRing: () => ring, isCut: () => false }, { memory, thread: 70, wake() {} })
+  const key = Object.assign(new KeyWords(), { hash: 0x1234_5678 })
+  key.pack('key')
+  const { slots } = open()
+  samples['cache front: header'] = memory.words.subarray(0, 4).join(' ')
+  const steps = {
+    term: () => beginTerm(memory),
+    ring: () => drain.ringChanged(ring),
+    lock: () => new FrontLogs(slots, 71).lock(2, 1, 1),
+    value: () => open().write(key, Buffer.from('entry'), time, () => true),
+    delete: () => open().write(key, undefined, 0, () => true),
+    use: () => slots.countUse(slots.slotOf(key.hash)),
+    request: () => open().requestDrain(2),
+    drain: () => drain.pump(0),
+  }
+  record('cache front', steps, buffer)
+}
+
 async function threadTables() {
   const { Decisions } = await load('runtime/shared/decisions')
   const { Doorbell, Ringer } = await load('runtime/threads/doorbell')
@@ -212,6 +243,7 @@ export async function sharedTables() {
     bucketTables,
     attachmentTables,
     cacheTables,
+    cacheFront,
     threadTables,
     mailbox,
     objectBuffer,

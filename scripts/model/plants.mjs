@@ -9,7 +9,7 @@ const storageBugs = {
     },
   },
   "a cache's invalidations are not stored": {
-    'client/cache/entries.js': { 'PersistedInvalidations.keep': () => async () => {} },
+    'client/cache/persisted-invalidations.js': { 'PersistedInvalidations.keep': () => async () => {} },
   },
   'the redo log leaves out tombstones': {
     'runtime/commit/journal.js': {

@@ -47,5 +47,11 @@ export function generationOfPrefix(prefix: string): number {
 /** The name of every bucket that holds the entries of a cache starts with this prefix. */
 export const cacheBucketPrefix = '@cache:'
 
+/**
+ * The bucket that holds the outcomes of loads whose value was not cached, for calls in other threads
+ * (client/cache/entries.ts).
+ */
+export const outcomesBucket = '@loads'
+
 /** Within a cache's bucket, the keys of its stored invalidations start with this prefix. */
 export const invalidationRowPrefix = '\0\x01'

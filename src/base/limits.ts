@@ -156,6 +156,12 @@ export const limits = {
    * with other threads nor cached.
    */
   loadsMax: 262_144,
+  /**
+   * Number of logs for the cache writes that nodes have yet to store. Further writes are sent as messages.
+   */
+  frontLogs: 64,
+  /** Maximum size of such a log, and thus of a cache entry that is written without a message. */
+  frontLogBytesMax: MiB / 4,
   /** Errors of loaders that each thread keeps during `retryAfter`. Callers get copies of older ones. */
   loaderErrorsMax: 10_000,
   /** Maximum number of caches in a cluster. Each cache can have any number of namespaces. */

@@ -3,7 +3,7 @@
 import { Buffer } from 'node:buffer'
 import { isBytes, latin1Slice } from '../../base/bytes.js'
 import { RingspunError, withRemedy } from '../../base/errors.js'
-import { bucketOf, cacheBucketPrefix } from '../../base/internal-key.js'
+import { bucketOf, cacheBucketPrefix, outcomesBucket } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
 import type { Key } from '../../base/units.js'
 import { isTransactionBucket } from '../../transactions/ports.js'
@@ -57,11 +57,7 @@ export function cacheBucket(name: unknown): string {
   )
 }
 
-/**
- * The bucket that holds the outcomes of loads whose value was not cached, for calls in other threads
- * (cache/entries.ts).
- */
-export const outcomesBucket = '@loads'
+export { outcomesBucket }
 
 /** True for the buckets that caches use. */
 export function isCacheBucket(name: string): boolean {

@@ -167,6 +167,7 @@ export class Attachment {
       activity: options.activity,
       home: this.homeOf(welcome, options),
       intercept: (envelope) => this.intercept(gate, envelope),
+      holdsWrites: (bucket) => !this.catchUp() || this.unstored.holdsWrites(bucket),
       unstored: this.unstored,
       storedQuorums: this.unstored.storedQuorums,
       observer: this.published ?? this.unpublishedRequests(),
@@ -377,6 +378,7 @@ export class Attachment {
     this.calls.hold()
     requests.hold()
     caches.stopStoring()
+    this.client.closeFront()
     caches.breaker.expect('failover')
   }
 

@@ -104,16 +104,21 @@ export class UnstoredBuckets implements UnstoredProperties {
     if (message.type !== 'put' && message.type !== 'get') return false
     const name = bucketOf(message.key)
     const bucket = this.unstored.get(name)
-    if (bucket === undefined || bucket.changes.every(({ properties }) => isPlainCache(name, properties)))
-      return false
-    const isRecording = bucket.changes.some(({ isWritten }) => isWritten)
-    const awaitsQuorums = this.storedQuorums.has(name) || this.ports.buckets.isManaged(name)
-    if (!this.ports.hasDirectory && !isRecording && !awaitsQuorums) return false
+    if (bucket === undefined || !this.holdsWrites(name)) return false
     // A read waits only to keep its place behind a write.
     if (message.type === 'get' && bucket.waiting.length === 0) return false
     bucket.waiting.push(envelope)
     this.storeNext(name, bucket)
     return true
+  }
+
+  holdsWrites(name: string): boolean {
+    const bucket = this.unstored.size === 0 ? undefined : this.unstored.get(name)
+    if (bucket === undefined || bucket.changes.every(({ properties }) => isPlainCache(name, properties)))
+      return false
+    const isRecording = bucket.changes.some(({ isWritten }) => isWritten)
+    const awaitsQuorums = this.storedQuorums.has(name) || this.ports.buckets.isManaged(name)
+    return this.ports.hasDirectory || isRecording || awaitsQuorums
   }
 
   retry(name: string): void {

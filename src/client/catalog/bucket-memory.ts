@@ -79,10 +79,12 @@ export function memoryUse(
   nodes: readonly NodeId[],
   bucket: string,
 ): PoolUse | undefined {
+  return totalUse(nodes.map((node) => memories[node] && poolUse(memories[node], bucket)))
+}
+
+export function totalUse(uses: readonly (PoolUse | undefined)[]): PoolUse | undefined {
   let sum: PoolUse | undefined
-  for (const node of nodes) {
-    const memory = memories[node]
-    const use = memory && poolUse(memory, bucket)
+  for (const use of uses) {
     if (use === undefined) continue
     const { objects, bytes, evictions } = sum ?? { objects: 0, bytes: 0, evictions: 0 }
     sum = {

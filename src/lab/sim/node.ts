@@ -16,6 +16,7 @@ import type { ReplicaCountsChanged } from '../../core/protocol/replica-count.js'
 import type { Ring } from '../../core/ring/ring.js'
 import { endOf } from '../../core/versions/lifetime.js'
 import type { Timestamp } from '../../core/versions/object.js'
+import type { FrontMemory } from '../../runtime/front/memory.js'
 import { NodeDispatcher } from '../../runtime/node-dispatcher.js'
 import type { CacheDiskPorts, IncarnationInfo, NodePorts, NodeStorage, Posted } from '../../runtime/ports.js'
 import type { RowCopy } from '../../runtime/repair/copy-rows.js'
@@ -93,6 +94,7 @@ export interface SimNodeWorld {
   readonly replicasMax: () => number
   readonly memoryBytes: number
   readonly serving: ServingTable
+  readonly front: FrontMemory | undefined
   readonly generations: Generations
   readonly homes: Homes
   readonly warms: boolean
@@ -290,6 +292,7 @@ export class SimNode {
       deciders: world.decidersOf(this),
       generations: world.generations,
       homes: world.homes,
+      front: world.front,
       serving: new ServingEntries(world.serving, this.node, this.startCount),
       antiEntropyEveryMs: world.antiEntropyEveryMs,
       isIdle: world.isIdle,

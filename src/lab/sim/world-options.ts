@@ -27,6 +27,8 @@ export interface WorldOptions {
   readonly lateness?: Lateness | undefined
   /** Returns the disk limits of kept caches for a node's new incarnation. By default, there are none. */
   readonly cacheDisk?: ((node: NodeId) => CacheDiskPorts) | undefined
+  /** Whether the nodes and the client share a cache front. By default, caches are written by message. */
+  readonly hasFront?: boolean
   /** The minimum time for which dead objects are kept. By default, they are kept forever. */
   readonly reapAfterMs?: Millis
   /** The interval at which a node gossips. By default, it never does. */

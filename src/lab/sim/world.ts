@@ -16,17 +16,19 @@ import { createRing, type Ring, widenedOrMoved } from '../../core/ring/ring.js'
 import { splitBatch } from '../../runtime/batches/split-batch.js'
 import { ClientDispatcher } from '../../runtime/client-dispatcher.js'
 import type { Dispatcher } from '../../runtime/dispatcher.js'
+import type { FrontMemory } from '../../runtime/front/memory.js'
 import type { ClientPorts, Posted } from '../../runtime/ports.js'
 import { createDeciderTable, DeciderTable } from '../../runtime/shared/decider-table.js'
 import { createGenerations, Generations } from '../../runtime/shared/generations.js'
 import { createHomes, Homes } from '../../runtime/shared/homes.js'
 import { createServingTable, ServingTable } from '../../runtime/shared/serving-table.js'
-import { SharedReads } from '../../runtime/shared/shared-reads.js'
+import type { SharedReads } from '../../runtime/shared/shared-reads.js'
 import type { Store } from '../../storage/store.js'
 import { SimClient, simBucket } from './client.js'
+import { createSmallFront, sharedReadsOf } from './client-reads.js'
 import { SimRepairs } from './damage/repairs.js'
 import { InterruptedDeciders, type Interruption } from './deciders.js'
-import { createStampPorts, logShiftsOf, statusTableOf } from './incarnations.js'
+import { createStampPorts, logShiftsOf } from './incarnations.js'
 import { SimMembership } from './membership.js'
 import { type Delivery, Network, threadNetwork } from './network.js'
 import {
@@ -75,6 +77,7 @@ export class World implements SimNodeWorld {
   readonly client: SimClient
   /** The table of what clients may read from each node's memory. `shared` is the reader that uses it. */
   readonly serving: ServingTable
+  front: FrontMemory | undefined
   readonly logShifts = logShiftsOf(this.nodes)
   readonly stamps = createStampPorts()
   shared: SharedReads
@@ -164,21 +167,15 @@ export class World implements SimNodeWorld {
     this.members = new SimMembership(this, nodes)
     this.dispatcher = new ClientDispatcher(this.ports(), { supervisor: true })
     this.client.join(this.dispatcher, () => this.threads.wake(supervisorThread))
-    this.shared = this.sharedReads()
+    this.shared = this.sharedReads(options.hasFront)
     if (options.knowsRing ?? true) this.announceRing()
     for (const node of nodes) this.nodes.set(node, new SimNode(this, node))
   }
 
-  private sharedReads(): SharedReads {
-    return new SharedReads(this.dispatcher.gateway, {
-      serving: this.serving,
-      changed: this.deciders.changed,
-      status: statusTableOf(this.nodes),
-      memoryOf: (node) => this.nodes.get(node)?.memory,
-      now: () => this.now(),
-      isCut: (node) =>
-        this.network.isCut(supervisorThread, node) || this.network.isCut(node, supervisorThread),
-    })
+  /** Called at each start of the process. */
+  private sharedReads(hasFront = this.front !== undefined): SharedReads {
+    if (hasFront) this.front = createSmallFront(this.ring.partitions)
+    return sharedReadsOf(this, this.dispatcher.gateway, (node) => this.threads.wake(node))
   }
 
   /** Sends the ring to the client's thread. */

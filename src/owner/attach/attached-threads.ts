@@ -33,6 +33,8 @@ import type { HomeState } from '../../client/home/home-link.js'
 import { settleMsMax } from '../../client/operator/bucket-changes.js'
 import type { NodesChanged, RingChanged } from '../../core/protocol/nodes.js'
 import { type Ring, ringToJson } from '../../core/ring/ring.js'
+import { unlockLogsOf } from '../../runtime/front/logs.js'
+import { FrontMemory } from '../../runtime/front/memory.js'
 import { HolderRelay } from '../../runtime/relay/holder-relay.js'
 import { isForRelay } from '../../runtime/relay/messages.js'
 import { BucketLog } from '../../runtime/shared/bucket-log.js'
@@ -160,7 +162,12 @@ export class AttachedThreads {
     }
     this.attached.set(thread, client)
     const bus = this.options.core.current.home?.bus
-    port.on('close', () => this.detach(thread, client))
+    port.on('close', () => {
+      // A thread that was detached by force may still be in the middle of a write.
+      if (shared.front && this.attached.get(thread) === client)
+        unlockLogsOf(new FrontMemory(shared.front), thread)
+      this.detach(thread, client)
+    })
     port.on('message', (message: FromAttached) => {
       if (this.attached.get(thread) !== client) return
       if (isForRelay(message)) client.relay?.receive(message)

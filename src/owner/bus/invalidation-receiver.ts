@@ -9,7 +9,6 @@ import type { Millis } from '../../base/units.js'
 import { addedSince, type Invalidation, parseSegment } from '../../client/bus/invalidation-log.js'
 import type { CacheCluster } from '../../client/cache/cache.js'
 import type { CacheContext } from '../../client/cache/context.js'
-import { missingEntry } from '../../client/cache/entry.js'
 import { openInternally } from '../../client/cache/open-cache.js'
 import { revokeLoad } from '../../client/cache/revocation.js'
 import { invalidationsBucket } from '../../client/catalog/internal-buckets.js'
@@ -97,8 +96,7 @@ export class InvalidatingCopies extends ClusterCopies {
     const { key } = stored
     await revokeLoad({ tables, entries }, stored)
     // On disk, the entry may be missing only because of a removal that a crash would undo.
-    if (settings.keep === 'restart' || this.evenIfClosing(() => entries.find(key)) !== missingEntry)
-      await entries.remove(key)
+    if (settings.keep === 'restart' || !entries.isKnownMissing(key)) await entries.remove(key)
     await entries.removeOutcome(text)
   }
 

@@ -93,6 +93,11 @@ export class LocalCatalog implements GatePorts {
     return this.holds(envelope) || refusesWrite(this, envelope) || this.holds(envelope)
   }
 
+  /** Whether the bucket's writes wait until its properties are stored. */
+  holdsWrites(name: string): boolean {
+    return this.held.size > 0 && this.held.has(name)
+  }
+
   private holds(envelope: Envelope): boolean {
     if (this.held.size === 0) return false
     const { message } = envelope

@@ -217,6 +217,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     machine.status.setState(supervisorThread, 'up')
     return new ClientThread({
       intercept: (envelope) => this.local.intercept(envelope),
+      holdsWrites: (bucket) => this.local.holdsWrites(bucket),
       storedQuorums: this.local.storedQuorums,
       shared,
       thread: supervisorThread,

@@ -9,6 +9,7 @@
 // is in flight, which bounds the holder's work per message, and its memory for a client that does not read.
 
 import { onlyMalformed, Reader, viewOf, Writer } from '../../base/bytes.js'
+import { outcomesBucket } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
 import type { Key, NodeId, RequestId } from '../../base/units.js'
 import { type Envelope, type Message, PlainEnvelope } from '../../core/protocol/envelope.js'
@@ -18,8 +19,12 @@ import { KeyWords } from '../../core/ring/key-words.js'
 import { merge } from '../../core/versions/merge.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { decodeObject, encodeObject } from '../../core/versions/object-codec.js'
-import { copied } from '../../storage/buffer/reader.js'
+import { clockTimestamp } from '../../core/versions/timestamp.js'
+import { copied, type ReadResult } from '../../storage/buffer/reader.js'
+import { bypassed, inFront } from '../front/client.js'
+import { objectOf } from '../front/record-store.js'
 import type { SharedReads } from '../shared/shared-reads.js'
+import { wall } from '../threads/clock.js'
 
 const batchRequestsMax = 256
 /** The holder stops after this many bytes of results, and the client asks for the rest again. */
@@ -42,13 +47,9 @@ export function answerReads(shared: SharedReads | undefined, gets: Uint8Array): 
     sought.pack(sought.prefix)
     sought.hash = hash
     if (shared === undefined) writeResult(0)
-    else if (r + w > n) {
-      // The client verifies the checksum.
-      const found = shared.read(sought, n, r)
-      const { bytes, valueStart, valueEnd } = shared.copy
-      if (found === copied) writeResult(shared.firstNode, viewOf(bytes, valueStart, valueEnd))
-      else writeResult(found === undefined ? 0 : shared.firstNode)
-    } else {
+    else if (sought.isMemoryOnly) answerFromCache(shared)
+    else if (r + w > n) writeFound(shared, shared.read(sought, n, r), shared.firstNode)
+    else {
       // The holder does not know which replicas have the client's writes, so it merges all of them.
       shared.readValue(sought, n, r, w)
       const found = shared.decode(sought, n, conflicts)
@@ -57,6 +58,29 @@ export function answerReads(shared: SharedReads | undefined, gets: Uint8Array): 
     }
   }
   return viewOf(writer.bytes, 0, writer.length)
+}
+
+function answerFromCache(shared: SharedReads): void {
+  const { front } = shared
+  // A delete skips an outcome that is missing, so a stopped load must not store it afterwards.
+  if (sought.prefix.startsWith(outcomesBucket)) front?.touch(sought.hash)
+  const found = front?.read(sought)
+  if (front === undefined || found === bypassed)
+    return writeFound(shared, shared.read(sought, 1, 1), shared.firstNode)
+  if (found !== inFront) return writeFound(shared, found, front.node)
+  const { slots } = front
+  const record = {
+    hash: sought.hash,
+    value: viewOf(slots.found, 0, slots.foundLength),
+    expires: slots.foundExpires,
+  }
+  writeResult(front.node, objectOf(record, clockTimestamp(wall())))
+}
+
+/** The client verifies the checksum. */
+function writeFound({ copy }: SharedReads, found: ReadResult, node: NodeId): void {
+  if (found === copied) writeResult(node, viewOf(copy.bytes, copy.valueStart, copy.valueEnd))
+  else writeResult(found === undefined ? 0 : node)
 }
 
 function writeResult(node: NodeId, object?: Uint8Array): void {

@@ -211,16 +211,26 @@ export function mayBeLimited(words: Int32Array, bytes: Buffer, pools: number, pr
 
 /** Returns a bucket's memory usage on a node, or undefined if it has no limit there. Safe on any thread. */
 export function poolUse(memory: SharedArrayBuffer, bucket: string): PoolUse | undefined {
+  const words = poolWordsOf(memory, bucket)
+  if (words === undefined) return undefined
+  return {
+    objects: words[poolWord.objects] as number,
+    bytes: (words[poolWord.liveUnits] as number) * 8,
+    evictions: (words[poolWord.evictions] as number) >>> 0,
+  }
+}
+
+/** Returns the bucket's limit on this node in bytes, or 0 if it has none. */
+export function poolLimit(memory: SharedArrayBuffer, bucket: string): number {
+  return (poolWordsOf(memory, bucket)?.[poolWord.limitUnits] ?? 0) * 8
+}
+
+function poolWordsOf(memory: SharedArrayBuffer, bucket: string): Int32Array | undefined {
   const words = new Int32Array(memory, 0, memory.byteLength >>> 2)
   const bytes = Buffer.from(memory, 0, memory.byteLength)
   for (let pool = 1; pool <= geometryOf(memory).pools; pool++) {
     const record = recordOf(pool)
-    if (nameAt(words, bytes, record) !== bucket) continue
-    return {
-      objects: words[record + poolWord.objects] as number,
-      bytes: (words[record + poolWord.liveUnits] as number) * 8,
-      evictions: (words[record + poolWord.evictions] as number) >>> 0,
-    }
+    if (nameAt(words, bytes, record) === bucket) return words.subarray(record, record + poolWord.name)
   }
   return undefined
 }

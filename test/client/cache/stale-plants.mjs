@@ -42,6 +42,8 @@ export const lines = {
         },
     },
   },
+  'the front has a newer record': memory('hasRecord', no),
+  'its record was replaced': memory('isSameRecord', yes),
   'the slot has another entry': reader('isInSlot', yes),
   'the place has another entry': reader('hasSameReuseCount', yes),
 }

@@ -2,6 +2,7 @@
 
 import { afterEach, expect, it, vi } from 'vitest'
 import { runRingChanges } from '../../../dist/lab/sim/ring-changes/run-ring-changes.js'
+import { FrontDrain } from '../../../dist/runtime/front/drain.js'
 import { NodeObjects } from '../../../dist/runtime/node-objects.js'
 import { seeds } from '../../support/runs.js'
 
@@ -18,6 +19,7 @@ it.each([...seeds(1, 40), 8_200_000, 8_200_014, 8_600_622])(
     expect(violations).toEqual([])
     expect(outcomes.ok).toBeGreaterThan(50)
     expect(outcomes.reads).toBeGreaterThan(50)
+    expect(outcomes.frontHits).toBeGreaterThan(5)
   },
 )
 
@@ -33,4 +35,11 @@ it('one of ten seeds fails if former replicas keep their cache entries', async (
   let found = []
   for (let seed = 1; seed <= 10 && found.length === 0; seed++) found = (await run(seed)).violations
   expect(found[0]?.text).toContain('@cache:')
+})
+
+it('one of ten seeds fails if nodes do not drain the cache front before a ring change', async () => {
+  vi.spyOn(FrontDrain.prototype, 'drainAll').mockImplementation(() => {})
+  let found = []
+  for (let seed = 1; seed <= 10 && found.length === 0; seed++) found = (await run(seed)).violations
+  expect(found[0]?.text).toContain('@cache:front')
 })

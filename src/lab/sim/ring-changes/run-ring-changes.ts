@@ -2,7 +2,8 @@
 // replaced, several at a time, while buckets are created or change their n and durability, and while nodes
 // and the whole process crash.
 //
-// It checks every read (write-once.ts), and that in the end every key is on exactly its first n nodes.
+// It checks every read (write-once.ts, cache-clients.ts), and that in the end every key is on exactly its
+// first n nodes.
 
 import { cacheBucketPrefix } from '../../../base/internal-key.js'
 import { type Random, randomBelow, seededRandom } from '../../../base/random.js'
@@ -13,6 +14,7 @@ import type { CheckName } from '../check-name.js'
 import type { DamageOptions } from '../damage/run-damage.js'
 import { WaitingTimeline } from '../hosts/waiting-timeline.js'
 import { World } from '../world.js'
+import { CacheClients } from './cache-clients.js'
 import { SimCatalog } from './catalog.js'
 import { WriteOnce } from './write-once.js'
 
@@ -39,12 +41,13 @@ export async function runRingChanges(seed: number, options: RingChangeOptions) {
   } catch (error) {
     run.fail('an invariant is broken', String((error as Error).stack))
   }
-  return { violations, outcomes: clients.outcomes, faults, ...world.summary }
+  return { violations, outcomes: { ...clients.outcomes, ...run.cache.outcomes }, faults, ...world.summary }
 }
 
 class RingChanges {
   readonly world: World
   readonly clients: WriteOnce
+  readonly cache: CacheClients
   readonly violations: { readonly check: CheckName; readonly text: string; readonly at: Millis }[] = []
   readonly faults = new Map<string, number>()
   private readonly random: Random
@@ -63,6 +66,7 @@ class RingChanges {
       timeline,
       // Slow messages leave time for requests between the steps of a transfer.
       network: { delayMsMax: this.pick([0.1, 3, 10]) },
+      hasFront: true,
       antiEntropyEveryMs: 1_000,
       reapAfterMs: 20_000,
       transcript: trace ? 'lines' : 'digest',
@@ -70,6 +74,9 @@ class RingChanges {
     this.hasCrashes = this.random() < 0.7
     this.catalog = new SimCatalog(this.world, timeline)
     this.clients = new WriteOnce(this.catalog, this.random, (check, text) => this.fail(check, text))
+    this.cache = new CacheClients(this.world, seededRandom(seed, 961), this.hasCrashes, (check, text) =>
+      this.fail(check, text),
+    )
     // A write that races with a takeover reaches the receiver only if the source forwards it.
     this.world.observers.push({
       sent: ({ message, to }) => {
@@ -124,7 +131,10 @@ class RingChanges {
 
   private async work(ms: Millis): Promise<void> {
     for (let left = ms / operationMs; left > 0; left--)
-      this.world.schedule(ms * this.random(), () => this.clients.act())
+      this.world.schedule(ms * this.random(), () => {
+        this.clients.act()
+        this.cache.act()
+      })
     await this.catalog.timeline.pass(ms)
   }
 
@@ -183,6 +193,8 @@ class RingChanges {
     this.happens(change === 0 ? 'replace' : change > 0 ? 'join' : 'leave', 1)
     await this.until('the start of the nodes', () => world.whole, 5)
     const next = members.map((node) => ({ node, weight: 1, host: '', zone: '' }))
+    // These writes are still in the front when the change begins.
+    for (let left = 20; left > 0; left--) this.cache.act()
     world.change(rebalance(world.ring.owners, next, fewest))
     await this.catalog.timeline.pass(10)
   }

@@ -1,0 +1,31 @@
+// The shared memory through which the simulated client reads the nodes, and writes to caches.
+
+import type { GatewayState } from '../../actors/gateway/state.js'
+import type { NodeId } from '../../base/units.js'
+import { supervisorThread } from '../../core/protocol/address.js'
+import { createFront, FrontMemory } from '../../runtime/front/memory.js'
+import { SharedReads } from '../../runtime/shared/shared-reads.js'
+import { statusTableOf } from './incarnations.js'
+import type { World } from './world.js'
+
+/** The front is small, so that keys share slots and logs fill up. */
+export function createSmallFront(partitions: number): FrontMemory {
+  return new FrontMemory(createFront({ partitions, slots: partitions, logs: 8, logUnits: 8 }))
+}
+
+export function sharedReadsOf(
+  world: World,
+  gateway: GatewayState,
+  wake: (node: NodeId) => void,
+): SharedReads {
+  const { nodes, network, front } = world
+  return new SharedReads(gateway, {
+    serving: world.serving,
+    changed: world.deciders.changed,
+    status: statusTableOf(nodes),
+    front: front && { memory: front, thread: supervisorThread, wake },
+    memoryOf: (node) => nodes.get(node)?.memory,
+    now: () => world.now(),
+    isCut: (node) => network.isCut(supervisorThread, node) || network.isCut(node, supervisorThread),
+  })
+}

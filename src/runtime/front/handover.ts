@@ -1,0 +1,29 @@
+// Passes the cache front from one holder process to the next, with the records that its nodes have not
+// stored.
+//
+// Invariant: once a term has begun, no thread of an earlier term links a record, however late it resumes. The
+// new holder does not know the leases of such a thread, so a delete could not revoke them.
+
+import { limits } from '../../base/limits.js'
+import { hasUsedLogs } from './logs.js'
+import { type FrontMemory, nodeAt, nodeWord, termWord } from './memory.js'
+import { FrontSlots } from './slots.js'
+
+/** Call this before any node or client of the new holder uses the front. */
+export function beginTerm(memory: FrontMemory): void {
+  memory.add(termWord, 1)
+  // No thread reads a node's buffer until that node has verified it, and has started.
+  for (let node = 1; node <= limits.nodesMax; node++) memory.store(nodeAt(node) + nodeWord.epoch, 0)
+  forEachSlot(memory, (slots, slot) => slots.touch(slot))
+}
+
+/** Turns all records into deletes, if their keys may have changed under a holder that did not see them. */
+export function voidAllRecords(memory: FrontMemory): void {
+  forEachSlot(memory, (slots, slot) => slots.voidRecords(slot))
+}
+
+function forEachSlot(memory: FrontMemory, visit: (slots: FrontSlots, slot: number) => void): void {
+  if (!hasUsedLogs(memory)) return
+  const slots = new FrontSlots(memory)
+  for (let index = 0; index < memory.shape.slots; index++) visit(slots, memory.slotsWord + index * 2)
+}
