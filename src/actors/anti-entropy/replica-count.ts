@@ -6,7 +6,7 @@
 // Progress is not persisted. The hash trees show which replica counts occur in a partition, so a new
 // incarnation scans only the partitions that still have objects to update.
 
-import { bucketOf, cacheBucketPrefix } from '../../base/internal-key.js'
+import { bucketOf, cacheBucketPrefix, outcomesBucket } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
 import type { Key, Millis } from '../../base/units.js'
 import { vnodeAddress } from '../../core/protocol/address.js'
@@ -33,6 +33,7 @@ export function newReplicaCountScan(): ReplicaCountScan {
     nByBucket: new Map(),
     walk: newWalk('objects'),
     hasFound: false,
+    singles: 'unknown',
     roundDue: 0,
     repeatUntil: 0,
     timerAt: undefined,
@@ -50,11 +51,18 @@ export function replicaCountsChanged(
   scan.repeatUntil = turn.now + oldPutMsMax
   scan.defaultN = defaultN
   scan.nByBucket = new Map(nByBucket)
-  restartReplicaCountScan(state, turn)
+  if (defaultN === 1 || nByBucket.some(([bucket, n]) => n === 1 && bucket !== outcomesBucket))
+    scan.singles = 'any'
+  restartRound(state, turn)
 }
 
-/** Restarts the scan at the first partition. */
+/** Restarts the scan at the first partition, because the node may have received any objects. */
 export function restartReplicaCountScan(state: AntiEntropyState, turn: AntiEntropyTurn): void {
+  if (state.scan.singles === 'only-caches') state.scan.singles = 'unknown'
+  restartRound(state, turn)
+}
+
+function restartRound(state: AntiEntropyState, turn: AntiEntropyTurn): void {
   const { scan } = state
   scan.walk = newWalk('objects')
   scan.roundDue = turn.now
@@ -95,10 +103,11 @@ function startRound(scan: ReplicaCountScan, ring: Ring, turn: AntiEntropyTurn): 
   let nMin = nMax
   for (const n of scan.nByBucket.values()) [nMin, nMax] = [Math.min(nMin, n), Math.max(nMax, n)]
   const { partitions, deciders } = turn
+  const lowest = scan.singles === 'only-caches' && deciders.changed.isEmpty ? 2 : 1
   for (let partition = 0; partition < ring.partitions; partition++) {
     const mayHaveSurplus =
       !deciders.changed.isEmpty && partitions.holds(partition, nMin + 1, limits.replicasMax)
-    if (mayHaveSurplus || (nMax > 1 && partitions.holds(partition, 1, nMax - 1)))
+    if (mayHaveSurplus || (nMax > lowest && partitions.holds(partition, lowest, nMax - 1)))
       scan.walk.parts.push(partition)
   }
   return !isWalkDone(scan.walk)
@@ -106,6 +115,7 @@ function startRound(scan: ReplicaCountScan, ring: Ring, turn: AntiEntropyTurn): 
 
 function endRound(state: AntiEntropyState, turn: AntiEntropyTurn): void {
   const { scan } = state
+  if (scan.singles === 'unknown') scan.singles = 'only-caches'
   const mustRepeat = scan.roundDue < scan.repeatUntil
   if (!scan.hasFound && !mustRepeat) return
   scan.roundDue = scan.hasFound ? turn.now + roundEveryMs : Math.max(turn.now, scan.repeatUntil)
@@ -135,6 +145,7 @@ export function rowsRead(
     if (replicaCount < stored) state.leftoversDue = turn.now + oldPutMsMax
     turn.send(vnodeAddress(self.node, partition), { type: 'raise-copies', key, hash, copies: replicaCount })
   }
+  if (scan.hasFound || message.failed) scan.singles = 'any'
   // The replicas are about to differ, so reset the anti-entropy backoff.
   if (scan.hasFound) state.equalRounds = -1
   if (isWalkDone(scan.walk)) endRound(state, turn)

@@ -50,6 +50,11 @@ export interface ReplicaCountScan {
   walk: PageWalk
   /** Whether this round has found an object with the wrong n. */
   hasFound: boolean
+  /**
+   * What is known about this node's objects with one replica. Usually they are all cache entries, whose count
+   * never changes, so one round is enough to rule out any others.
+   */
+  singles: 'unknown' | 'only-caches' | 'any'
   roundDue: Millis
   /** Any round that was due before this time is followed by another round. */
   repeatUntil: Millis
