@@ -2,7 +2,6 @@
 // Node.js omit. `bsize` is the preferred size of a transfer, and 256 times as large on Docker Desktop's bind
 // mounts. A large `bsize` alone proves nothing, because ZFS and NFS really count such blocks.
 
-import { getOrInsert } from '../maps.js'
 import { libc } from './libc.js'
 
 const usualBlockBytes = 4096
@@ -18,7 +17,8 @@ export interface BlockSizes {
 export function blockBytesOf(dir: string, { bsize, frsize }: BlockSizes): number | undefined {
   if (frsize) return frsize
   if (process.platform !== 'linux' || bsize <= usualBlockBytes) return bsize
-  return getOrInsert(known, dir, () => fragmentBytesOf(dir))
+  if (!known.has(dir)) known.set(dir, fragmentBytesOf(dir))
+  return known.get(dir)
 }
 
 function fragmentBytesOf(dir: string): number | undefined {

@@ -7,12 +7,11 @@
 import { createHash } from 'node:crypto'
 import { closeSync, constants, existsSync, mkdirSync, openSync, readSync, writeSync } from 'node:fs'
 import { dirname } from 'node:path'
-import type { Millis } from '../units.js'
 
 const slotBytes = 8
 const slotsPerName = 4
 
-export function touchName(path: string, name: string, now: () => Millis): void {
+export function touchName(path: string, name: string, now: () => number): void {
   mkdirSync(dirname(path), { recursive: true })
   const file = openSync(path, constants.O_WRONLY | constants.O_CREAT)
   try {
@@ -26,7 +25,7 @@ export function touchName(path: string, name: string, now: () => Millis): void {
   }
 }
 
-export function mayBeTouched(path: string, name: string, since: Millis): boolean {
+export function mayBeTouched(path: string, name: string, since: number): boolean {
   if (!existsSync(path)) return false
   const file = openSync(path, 'r')
   try {
