@@ -73,6 +73,7 @@ export function keyFailure(
   return new RingspunError(code, `${what}: ${withNotes(reason, notes)}`, { ...details, bucket, key })
 }
 
+const pauseNote = 'this thread was blocked for'
 const timeoutCodes: readonly ErrorCode[] = ['deadline', 'expired', 'overloaded']
 
 /** Names the cause if a call has run out of time because its own thread was blocked. */
@@ -80,7 +81,7 @@ export function blamingPause(error: RingspunError, deadline: Deadline): Ringspun
   const { code, message, details, cause } = error
   const blockedMs = timeoutCodes.includes(code) ? deadline.blockedMs(now()) : 0
   if (blockedMs === 0) return error
-  const note = 'blockedMs' in details ? '' : `; this thread was blocked for ${blockedMs} ms during the call`
+  const note = message.includes(pauseNote) ? '' : `; ${pauseNote} ${blockedMs} ms during the call`
   return withRemedy(
     new RingspunError(code, message + note, { blockedMs, ...details }, cause),
     `await your calls before long synchronous work, or let the event loop turn during it${error.outcome === 'refused' ? '' : `; ${errorTable[code].remedy}`}`,

@@ -161,6 +161,19 @@ describe('an overload', () => {
     expect(longestWait(state.sent.filter(({ sentAt }) => sentAt > refusedAt))).toBeLessThanOrEqual(3_750)
   })
 
+  test('is not over while its queue is short only because of recent refusals', () => {
+    const { state, deadlines, calls, serve, answer, pass } = start()
+    pass(7_000, () => calls(8, elastic) && serve(4))
+    const [young] = calls(1, { timeout: 60_000 })
+    while (state.inFlight.length > 1) answer((request) => request !== young)
+    const isOverloadedAfter = (ms) => {
+      pass(ms)
+      calls(5_000, elastic)
+      return deadlines.backlogs.get('b').isOverloaded
+    }
+    expect([isOverloadedAfter(0), isOverloadedAfter(2_000)]).toEqual([true, false])
+  })
+
   test('does not become a burst by ending', () => {
     const { state, deadlines, calls, serve, pass } = start()
     calls(800, elastic)
@@ -211,6 +224,15 @@ describe('a pause of the thread', () => {
     for (; state.now < 18_000; state.now += 10) calls(4, elastic)
     pass(9_000, () => serve(4))
     expect(state.sent).toHaveLength(3_200)
+  })
+
+  test('does not turn a standing queue into an overload', () => {
+    const { state, calls, serve, pass, block } = start()
+    calls(800, elastic)
+    pass(7_000, () => calls(4, elastic) && serve(4))
+    block(6_000)
+    pass(3_000, () => calls(4, elastic) && serve(4))
+    expect(state.shed).toHaveLength(0)
   })
 
   test('gives no time to later calls, and idle time is no pause', () => {

@@ -77,6 +77,15 @@ test('the limit does not grow while a round trip takes much of the timeout, what
   expect(window.limit.requests).toBe(windowInitial)
 })
 
+test('several short pauses of the thread within one round trip do not lower the limit', () => {
+  const { window, calls, serve, answer, block } = start()
+  calls(2_000, elastic)
+  serve(1)
+  for (let pauses = 0; pauses < 4; pauses++) block(200)
+  answer()
+  expect(window.limit.requests).toBeGreaterThan(windowInitial)
+})
+
 test('the limit changes only while it is in use', () => {
   const { window, calls, call, answer, pass } = start()
   call({ timeout: 60_000 })

@@ -26,6 +26,7 @@ export class Backlog {
   readonly calls = new Chain<WaitingCall>()
   /** True from a refusal on arrival until the queue is short again. No timeout is extended meanwhile. */
   isOverloaded = false
+  private refusedAt: Millis = Number.NEGATIVE_INFINITY
   private belowPeak = 0
   private peakAt: Millis = 0
   private drainedAt: Millis = 0
@@ -46,7 +47,9 @@ export class Backlog {
   add(call: WaitingCall, tickedAt: Millis): void {
     const oldest = this.calls.first ?? call
     this.calls.push(call)
-    if (call.joinedAt - oldest.joinedAt < shortShare * oldest.timeoutMs) {
+    const isShort = call.joinedAt - oldest.joinedAt < shortShare * oldest.timeoutMs
+    // A queue that is short only because of recent refusals would grow again at once.
+    if (isShort && call.joinedAt - this.refusedAt >= provenMs) {
       this.grownMs = 0
       this.isOverloaded = false
     } else if (--this.belowPeak >= 0) return
@@ -54,6 +57,11 @@ export class Backlog {
     this.belowPeak = 0
     this.peakAt = call.joinedAt
     this.peakTick = tickedAt
+  }
+
+  noteRefusal(at: Millis): void {
+    this.isOverloaded = true
+    this.refusedAt = at
   }
 
   noteSuccess(at: Millis): void {

@@ -69,7 +69,7 @@ const queueMargin = 2
 const queueShare = 0.6
 const overloadedQueueShare = 0.4
 /** A lane's throughput is known once its first request has waited for this share of a timeout. */
-const sampleShare = 0.2
+const sampleShare = 0.1
 
 export class Lane {
   readonly waiting = new Chain<Place>()
@@ -126,8 +126,10 @@ export class Lane {
   isTooLongFor({ timeoutMs }: Deadline, at: Millis, runningAt: Millis): boolean {
     const { first, size } = this.waiting
     if (first === undefined || runningAt - first.since < sampleShare * timeoutMs) return false
-    const perMs = (this.started - first.startedBefore) / (at - first.realSince)
-    const share = first.request.deadline.backlog?.isOverloaded ? overloadedQueueShare : queueShare
-    return size > perMs * share * timeoutMs
+    const sentMeanwhile = this.started - first.startedBefore
+    // The deadlines of an overload are fixed, so its pauses count.
+    return first.request.deadline.backlog?.isOverloaded
+      ? size * (at - first.realSince) > sentMeanwhile * overloadedQueueShare * timeoutMs
+      : size * (runningAt - first.since) > sentMeanwhile * queueShare * timeoutMs
   }
 }

@@ -102,9 +102,9 @@ export class SendWindow<R extends WindowedRequest> {
   private refusesOnArrival(lane: Lane, { deadline }: R, at: Millis): boolean {
     const backlog = lane.waiting.first?.request.deadline.backlog
     if (!backlog?.isSustained) return false
-    const isFull =
-      this.waiting >= overloadWaitingMax || lane.isTooLongFor(deadline, at, this.pauses.runningTime(at))
-    backlog.isOverloaded ||= isFull
+    const runningAt = this.pauses.runningTime(at)
+    const isFull = this.waiting >= overloadWaitingMax || lane.isTooLongFor(deadline, at, runningAt)
+    if (isFull) backlog.noteRefusal(runningAt)
     return isFull
   }
 

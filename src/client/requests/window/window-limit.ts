@@ -8,6 +8,7 @@
 
 import type { Millis } from '../../../base/units.js'
 import type { Place } from './lane.js'
+import { tickMs } from './pause-clock.js'
 
 export const windowMin = 64
 export const windowInitial = 256
@@ -18,6 +19,8 @@ const queueMs: Millis = 200
  * The limit grows only while requests take less than this share of their timeout, so that twice as many fit.
  */
 const growthShare = 1 / 3
+/** The pause clock misses the first tick of each pause, and a request can meet four pauses. */
+const unseenPausesMs: Millis = 4 * tickMs
 /** The limit starts over after this long with few requests, because the next burst may be slower. */
 const quietMs: Millis = 1_000
 
@@ -42,8 +45,9 @@ export class WindowLimit {
     // If only one node has a queue, the quick responses of the others must not outvote its slow ones. So the
     // oldest request counts, unless none has been answered late: then its node may hang, and not be busy.
     const oldest = this.showsQueue(runningAt) ? (lane.sent.first ?? place) : place
+    const pausedMs = at - oldest.realSince - (runningAt - oldest.since)
     // A request that just misses a sync of the disk takes twice `baseMs`, however few are in flight.
-    const allowedMs = queueMs + 2 * lane.baseMs
+    const allowedMs = queueMs + 2 * lane.baseMs + Math.min(pausedMs, unseenPausesMs)
     const excessMs = runningAt - oldest.since - allowedMs
     const latencyMs = runningAt - since
     if (latencyMs > allowedMs) this.queuedUntil = Math.max(this.queuedUntil, runningAt + latencyMs)
