@@ -52,9 +52,9 @@ export function releaseIn(folder, isPlanted = false) {
   return { folder, version, faults, entry, isPlanted }
 }
 
-function firstState(seed, choose, hasHome, mustFit) {
+function firstState(seed, choose, hasHome, isInMemory) {
   // The model does not predict evictions, so only histories with small values have buckets in memory.
-  const fitsInMemory = choose.oneOf(true, false) || mustFit
+  const fitsInMemory = choose.oneOf(true, false) || isInMemory
   return {
     seed,
     fitsInMemory,
@@ -156,18 +156,22 @@ async function runInChild(state, plan, trace) {
   return result ?? { failure: `the run hung or crashed (${signal ?? code})` }
 }
 
-/** Returns a `summary`, or a `failure` with the `steps` that led to it. */
+/**
+ * Returns a `summary`, or a `failure` with the `steps` that led to it. With `isInMemory`, buckets are
+ * memory-only until a step makes them durable.
+ */
 export async function checkSeed(
   seed,
-  { scratch, current, earlier = [], isShort = false, fitsInMemory = false },
+  { scratch, current, earlier = [], isShort = false, isInMemory = false },
 ) {
   const choose = new Choices(seed, 0)
   const top = mkdtempSync(join(scratch, 'seed-'))
   const [trace, ends] = [[], []]
   const hasHome = choose.below(4) === 0 && !isShort && !current.isPlanted && !current.faults.includes('home')
-  let state = firstState(seed, choose, hasHome, fitsInMemory)
+  let state = firstState(seed, choose, hasHome, isInMemory)
   // scripts/upgrades/check-home.mjs checks that releases can share a home.
   const plans = planRuns(state, choose, current, hasHome ? [] : earlier)
+  if (isInMemory) for (const { options } of plans) options.durability = 'memory'
   let home
   let dir = join(top, '0')
   try {

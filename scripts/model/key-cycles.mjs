@@ -49,6 +49,12 @@ async function checkVersions({ bucket, key }, ...rows) {
   check(ids(values) === ids(rows), `${key} has the versions [${ids(values)}] instead of [${ids(rows)}]`)
 }
 
+/** A put without a context must keep the live value, also when it discards dead siblings. */
+async function putBeside(hot, live, row) {
+  await hot.put({}, row)
+  await checkVersions(hot, live, row)
+}
+
 const repeat = (count, cycle) => async (hot) => {
   for (let left = count; left > 0; left--) await cycle(hot)
 }
@@ -81,22 +87,23 @@ export const keyCycles = {
     const { run, model, bucket, key, newRow, write, put } = hot
     const [first, second] = [newRow(), newRow()]
     const { context } = await put({}, first)
-    await put({}, second)
-    await checkVersions(hot, first, second)
+    await putBeside(hot, first, second)
     await write(second, () => bucket.delete(key, { context }))
     await checkVersions(hot, second)
     await run.checkEvents(model)
+    await putBeside(hot, second, first)
     await resolve(hot)
   }),
 
   expireSibling: withSiblings(async (hot) => {
     const { run, model, bucket, key, newRow, write, put } = hot
-    const lasting = newRow()
+    const [lasting, brief] = [newRow(), newRow()]
     await put({}, lasting)
     // The watcher has time to read both siblings.
-    await write(lasting, () => putBriefly(bucket, key, newRow(), { ttl: 100 }))
+    await write(lasting, () => putBriefly(bucket, key, brief, { ttl: 100 }))
     await checkVersions(hot, lasting)
     await run.checkEvents(model)
+    await putBeside(hot, lasting, brief)
     await resolve(hot)
   }),
 

@@ -46,7 +46,7 @@ const without = ['watch', 'reuseKey']
 export const searches = [
   { bugs: siblingBugs, isShort: true },
   { bugs: storageBugs, without },
-  { bugs: memoryBugs, without, fitsInMemory: true },
+  { bugs: memoryBugs, without, isInMemory: true },
 ]
 
 export const plants = (name) => searches.find(({ bugs }) => name in bugs).bugs[name]
