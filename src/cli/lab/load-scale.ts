@@ -90,7 +90,8 @@ async function measure(
     const onPhase = (phase: Phase) => {
       if (phase === 'measure') before = workOf(cluster.status())
     }
-    const report = await runLoad({ ...options, ...warmUp, target: cluster, threads, onRow, onPhase })
+    const { bucket } = client
+    const report = await runLoad({ ...options, ...warmUp, bucket, target: cluster, threads, onRow, onPhase })
     const work = after.map((count, at) => Math.max(0, count - (before[at] ?? 0)))
     const sum = work.reduce((total, each) => total + each, 0)
     const { process: all, clients = Number.NaN } = report.processor

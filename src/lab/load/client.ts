@@ -21,6 +21,7 @@ import {
   shareRandomOf,
   warmUpScheduleOf,
 } from './client-settings.js'
+import { overrideProperties } from './explicit-settings.js'
 import type { IntervalRecorder } from './histogram-log.js'
 import { InitialKeys, initialInFlight } from './initial-keys.js'
 import type { KeptKeys } from './kept-keys.js'
@@ -118,7 +119,7 @@ export class Client implements ClientControl {
       throw workloadError('make must return an object with a draw function')
     }
     this.quota = { total: this.operationsMax(), used: 0 }
-    const bucket = { ...this.workload.bucket, ...settings.bucket }
+    const bucket = overrideProperties(this.workload.bucket, settings.bucket)
     this.connection = await connect(bucket)
     if (settings.templates.length > 0 && this.connection.command === undefined) {
       throw optionError('commands', 'commands need a server with the Redis protocol: use a redis:// target')

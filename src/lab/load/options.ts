@@ -22,6 +22,7 @@ import { isRedisUrl, parseRedisUrl } from '../../redis-client/address.js'
 import { type Arrivals, checkArrivals } from './arrivals.js'
 import type { ClientSettings } from './client-settings.js'
 import { type LoadEvent, parseEvent } from './events.js'
+import { withTargetSettings } from './explicit-settings.js'
 import { optionError } from './option-error.js'
 import { plannedFaultsOf } from './outages.js'
 import type { Row } from './report.js'
@@ -323,8 +324,7 @@ export function checkLoadOptions(given: LoadOptions): RunSettings {
     arrivals: arrivals === undefined ? undefined : checkArrivals(arrivals),
     latenciesFrom: options.latenciesFrom ?? 'due',
     keys,
-    parameters,
-    bucket: options.bucket ?? {},
+    ...withTargetSettings(given.target, workload, { parameters, bucket: options.bucket ?? {} }),
     plannedFaults: plannedFaultsOf(events),
   }
   checkCombination(client, workload)

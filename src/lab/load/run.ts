@@ -330,6 +330,12 @@ export class LoadRun {
       warnings.push(
         'the bucket properties were not applied, because the target is not a cluster in this process',
       )
+    const { dir, durability } = this.target.cluster?.options ?? {}
+    const isImplicit = durability !== 'memory' && this.settings.client.bucket.durability === undefined
+    if (dir !== undefined && isImplicit && properties?.durability === 'memory')
+      warnings.push(
+        'the workload kept its bucket in memory, although the cluster has a directory: set durability=disk to measure the disk',
+      )
     const { reuse, seed } = this.settings.client
     if (isCache && reuse)
       warnings.push(

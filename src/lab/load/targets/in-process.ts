@@ -28,6 +28,7 @@ import {
   type Scanned,
   type Target,
 } from './connection.js'
+import { optionsInUrl } from './target-url.js'
 
 /** Returns the cluster's default properties, overridden by those that the workload and the caller set. */
 function propertiesFor(
@@ -150,13 +151,10 @@ class ClusterConnection implements Connection {
 
 /** Parses a URL such as `cluster:?nodes=4&dir=./data` into options that `Cluster.open` takes and checks. */
 export function parseClusterUrl(text: string): ClusterOptions {
-  const [, query = ''] = /^cluster:(?:\?(.*))?$/.exec(text) ?? []
-  if (query === '' && !/^cluster:\??$/.test(text)) {
-    const reason = `the target ${JSON.stringify(text)} must be cluster: or cluster:?nodes=4&dir=./data`
-    throw optionError('target', reason)
-  }
-  const given = [...new URLSearchParams(query)]
-  return Object.fromEntries(given.map(([name, value]) => [name, /^\d+$/.test(value) ? Number(value) : value]))
+  const options: ClusterOptions = optionsInUrl(text, 'cluster:?nodes=4&dir=./data')
+  if (options.store !== undefined && options.dir === undefined)
+    throw optionError('target', `store=${options.store} has no effect in memory: add dir=PATH to the target`)
+  return options
 }
 
 export async function openCluster(options: ClusterOptions, name: string, prefix: string): Promise<Target> {

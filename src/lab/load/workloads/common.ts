@@ -105,7 +105,7 @@ export function getsAndPuts(
       const key = nameOf(drawKey(moment))
       if (run.random() >= writes) return { type: 'get', key }
       const value = nextValue()
-      return ttl === undefined ? { type: 'put', key, value } : { type: 'put', key, value, ttl }
+      return ttl ? { type: 'put', key, value, ttl } : { type: 'put', key, value }
     },
   }
 }

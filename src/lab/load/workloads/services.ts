@@ -194,7 +194,7 @@ export function decodeCart(cart: number, value: Uint8Array): readonly Item[] | u
 const sessionParameters = {
   reads: readShare(0.7),
   writes: decimal(0.3, 0, 1, 'share of the clicks that change the session, and renew it'),
-  ttl: integer(1_800_000, 1, limits.reapAfterMsMax, 'milliseconds after which a session expires'),
+  ttl: integer(1_800_000, 0, limits.reapAfterMsMax, 'milliseconds after which a session expires; 0: never'),
   size: sizes('1000', 'session size in bytes'),
   ...keyParameters('zipf', 'distribution of user activity'),
 }

@@ -48,7 +48,8 @@ export async function connectToRedis(
         canScan ? undefined : new WrittenKeys(['DEL']),
       )
     const [pipe] = (await router.primaries()) as [Pipe]
-    if (bucket.conflicts === 'siblings') {
+    // A database in the URL wins over the bucket that the workload prefers.
+    if (bucket.conflicts === 'siblings' && address.database === 0) {
       const reply = await pipe.send(['RS.BUCKET', siblingsBucket, 'CONFLICTS', 'siblings'])
       // The protocol cannot list the keys of this bucket.
       const written = new WrittenKeys(['RS.DEL', siblingsBucket])
