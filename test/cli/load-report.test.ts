@@ -6,6 +6,7 @@ import { labelsOf } from '../../dist/cli/lab/load-labels.js'
 import { notesOf, render } from '../../dist/cli/lab/load-report.js'
 import { newHistogram, newMeasured, recordMillis } from '../../dist/lab/load/measured.js'
 import { Totals } from '../../dist/lab/load/totals.js'
+import { judgeRun } from '../../dist/lab/load/verdict.js'
 
 /** Returns the report of one second in which 1,000 puts were due, and the successful ones took `ms`. */
 function reportOf(target: string, ms: number, failed = 0, unsent = 0) {
@@ -68,4 +69,24 @@ test.each([
 ])('an event that lasts %s ms is reported as: %s', (lastedMs, outcome) => {
   const events = [{ second: 0.5, text: '500ms kill node 2', ms: 1, lastedMs }]
   expect(notesOf({ ...reportOf('a', 1), events })).toContain(`at 0.5 s: kill node 2: ${outcome}`)
+})
+
+test('the terminal and the page both count unsent operations as failed, and show their number', () => {
+  const report = reportOf('a', 1, 5, 300)
+  expect(render([report])[1]).toMatch(/ 305$/)
+  expect(render([report, report])[1]).toMatch(/ 305$/)
+  expect(render([report]).join()).toContain('300 operations were due but never sent')
+  const page = renderHtml([report], '').replace(/(<[^>]+>\s*)+/g, '|')
+  expect(page).toContain('|Failed operations|305|Of those, never sent|300|')
+})
+
+test.each([
+  [0, 'passed', /^$/],
+  [100, 'passed', /100 of the 1,000 .* never sent/],
+  [900, 'not-verified', /900 of the 1,000 .* never sent/],
+])('a run with %i of 1,000 operations unsent has the verdict %s', (unsent, expected, text) => {
+  const evidence = { servers: [], outages: {}, stolenShare: 0, check: { confirmedReads: 1, reordered: 0 } }
+  const { verdict, problems, warnings } = judgeRun({ ...reportOf('a', 1, 0, unsent), ...evidence }, undefined)
+  expect(verdict).toBe(expected)
+  expect([...problems, ...warnings].join()).toMatch(text)
 })

@@ -12,6 +12,7 @@ import { eventsOf, plotsOf } from './load-plots.js'
 import { percent, perSecond } from './load-progress.js'
 import {
   comparableLatencies,
+  failedOrUnsent,
   latencyCell,
   notesOf,
   operationTable,
@@ -59,7 +60,8 @@ const metrics: readonly Metric[] = [
   ['p99 latency (ms)', (report) => comparableLatencies(report, 'all').p99, latencyCell],
   ['p99.9 latency (ms)', (report) => comparableLatencies(report, 'all').p999, latencyCell],
   ['Maximum latency (ms)', (report) => comparableLatencies(report, 'all').max, latencyCell],
-  ['Failed operations', ({ failed }) => failed, perSecond],
+  ['Failed operations', (report) => failedOrUnsent(report, 'all'), perSecond],
+  ['Of those, never sent', ({ arrivals, unsent }) => (arrivals || unsent ? unsent : undefined), perSecond],
   ['Longest outage (ms)', ({ outages }) => outages?.longestMs, perSecond],
   ['Hit ratio', ({ hitRatio }) => hitRatio, (share) => percent(share, 2)],
   ['Generator busy', ({ generator }) => generator.busy, (share) => percent(share, 0)],

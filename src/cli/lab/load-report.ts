@@ -65,6 +65,16 @@ export function comparableLatencies(report: LoadReport, type: string): Latencies
   return { count: found?.count ?? 0, ...Object.fromEntries(fields) }
 }
 
+/** Counts the operations of one type that failed or were never sent. Every summary shows this figure. */
+export function failedOrUnsent(report: LoadReport, type: string): number {
+  const { failed, unsent, failedByType, latencies } = report
+  if (type === 'all') return failed + unsent
+  return Math.max(
+    failedByType[type] ?? 0,
+    comparableLatencies(report, type).count - (latencies[type]?.count ?? 0),
+  )
+}
+
 export function latencyCell(ms: number): string {
   return Number.isFinite(ms) ? milliseconds(ms) : '∞'
 }
@@ -128,7 +138,7 @@ export function stepTable({ steps = [], search }: LoadReport): Table {
 export function operationTable(report: LoadReport, countsFailures = false): Table {
   const { latencies, failedByType, failed, unsent, seconds, perSecond: rate } = report
   const { all, ...kinds } = latencies
-  const row = (type: string, failures: number) => {
+  const row = (type: string) => {
     const succeeded = latencies[type]?.count ?? 0
     const shown = countsFailures ? comparableLatencies(report, type) : latencies[type]
     const isMeasured = succeeded > 0 || (countsFailures && failed + unsent > 0)
@@ -136,15 +146,15 @@ export function operationTable(report: LoadReport, countsFailures = false): Tabl
       type,
       perSecond((rate * succeeded) / Math.max(1, all.count)),
       ...latencyFields.map((field) => (shown && isMeasured ? latencyCell(shown[field]) : '-')),
-      perSecond(countsFailures ? Math.max(failures, (shown?.count ?? 0) - succeeded) : failures),
+      perSecond(failedOrUnsent(report, type)),
     ]
   }
   const own = Object.keys({ ...kinds, ...failedByType })
     .filter((type) => latencies[type]?.count || failedByType[type])
-    .map((type) => row(type, failedByType[type] ?? 0))
+    .map((type) => row(type))
   return {
     titles: operationTitles,
-    rows: seconds === 0 || own.length === 1 ? own : [...own, row('all', failed)],
+    rows: seconds === 0 || own.length === 1 ? own : [...own, row('all')],
   }
 }
 
@@ -225,6 +235,8 @@ export function notesOf(report: LoadReport): string[] {
   if (note !== undefined) lines.unshift(...note.split('\n').filter((line) => line !== ''))
   for (const [code, count] of Object.entries(errors))
     lines.push(`  ${code}: ${count.toLocaleString('en-US')} (${errorExamples[code]?.slice(0, 200)})`)
+  if (unsent > 0)
+    lines.push(`${perSecond(unsent)} operations were due but never sent; the column FAILED includes them`)
   if (hitRatio !== undefined) lines.push(`hit ratio ${percent(hitRatio, 2)}`)
   const { none, one, two, more } = versions
   const reads = none + one + two + more
@@ -241,7 +253,6 @@ export function notesOf(report: LoadReport): string[] {
     lines.push(`each operation takes ${processor.clients.toFixed(2)} µs of CPU time in client threads${all}`)
   }
   lines.push(`the generator was ${percent(generator.busy, 0)} busy, in its busiest client thread`)
-  if (unsent > 0) lines.push(`${unsent.toLocaleString('en-US')} operations were due but never sent`)
   if (lateness !== undefined) {
     lines.push(
       `the generator was late by ${milliseconds(lateness.p99)} ms at p99; the latencies include this delay`,

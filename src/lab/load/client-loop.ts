@@ -35,7 +35,7 @@ import {
   resetMeasured,
 } from './measured.js'
 import type { WakeUps } from './metronome.js'
-import { isOutageTooLong, outageSampleMs } from './outages.js'
+import { isOutageTooLong, outageSampleMs, suspensionMsMin } from './outages.js'
 import { addPayload } from './payload.js'
 import { type Session, Slot, type SlotOwner } from './perform.js'
 import type { Outages } from './report.js'
@@ -88,6 +88,8 @@ export interface PartResult {
   readonly unsent: number
   /** The number of operations that were sent late for the same reason. */
   readonly queued: number
+  /** The measured time in which this client did not run at all. */
+  readonly suspendedMs: Millis
   readonly steps: readonly StepCounts[]
   readonly lastSecond: number
   /** The outages that the client has seen in all parts so far. */
@@ -128,6 +130,9 @@ export class ClientLoop implements SlotOwner {
   /** The last time at which all slots were in use. */
   private fullUntil: Millis = 0
   private queued = 0
+  private suspendedMs: Millis = 0
+  /** The last measured time at which this client is known to have run. */
+  private ranAt: Millis
   private isTargetGone = false
   private takeUtilization: () => number = () => 0
   private onDone: () => void = () => {}
@@ -139,6 +144,7 @@ export class ClientLoop implements SlotOwner {
     this.order = settings.workload.isOrdered ? new KeyOrder() : undefined
     this.moment = { elapsedMs: fromMs, durationMs: settings.durationMs }
     this.startAt = startAt
+    this.ranAt = startAt + fromMs
     this.endAt = startAt + untilMs
     this.lateEndAt = this.endAt + lateMsMax
     this.firstSecond = Math.floor(fromMs / 1000)
@@ -163,6 +169,7 @@ export class ClientLoop implements SlotOwner {
       this.pump(now())
     })
     clearInterval(sampler)
+    this.noteRunning(now())
     clearTimeout(this.timer)
     clearTimeout(this.endTimer)
     if (this.failure !== undefined) throw this.failure.error
@@ -175,6 +182,7 @@ export class ClientLoop implements SlotOwner {
       micros,
       unsent,
       queued,
+      suspendedMs: this.suspendedMs,
       steps: this.settings.steps?.counts ?? [],
       lastSecond: this.second - 1,
       outages: meter.outages,
@@ -183,8 +191,14 @@ export class ClientLoop implements SlotOwner {
     }
   }
 
+  private noteRunning(time: Millis): void {
+    if (time - this.ranAt >= suspensionMsMin) this.suspendedMs += time - this.ranAt
+    this.ranAt = Math.max(this.ranAt, time)
+  }
+
   /** Failures use up a quota very slowly, so a counted run must not wait for a target that is gone. */
   private sampleOutage(time: Millis): void {
+    this.noteRunning(time)
     if (this.second < 0) return
     const { session, quota, plannedFaults } = this.settings
     session.meter.sample(time, time < this.endAt)
@@ -258,11 +272,13 @@ export class ClientLoop implements SlotOwner {
     return used >= total && (this.second >= 0 || total === 0)
   }
 
-  /** Skips the operations that are still due in this part, and returns their number. */
+  /** Skips this part's overdue operations, and counts those that the run would have measured. */
   private skipUnsent(): number {
-    const { schedule, steps } = this.settings
+    const { schedule, steps, quota } = this.settings
     let count = 0
     for (; schedule !== undefined && this.startAt + schedule.next < this.endAt; schedule.advance()) {
+      this.moment.elapsedMs = schedule.next
+      if (schedule.next < 0 || quota.used + count >= quota.total || !this.isWanted()) continue
       const step = steps?.at(schedule.next)
       if (step !== undefined) step.unsent++
       count++

@@ -221,7 +221,7 @@ export class Client implements ClientControl {
     const { loop } = this
     const { outages } = session.meter
     if (!this.isEnding) return withWorkloadErrors(() => loop.run())
-    const counts = { micros: 0, unsent: 0, queued: 0, steps: [] }
+    const counts = { micros: 0, unsent: 0, queued: 0, suspendedMs: 0, steps: [] }
     return { ...counts, outages, lastSecond: -1, isFinished: true, isTargetGone: false }
   }
 

@@ -12,6 +12,8 @@ import type { Connection, Period } from './targets/connection.js'
 export const outageSampleMs: Millis = 100
 /** A shorter interruption counts only as latency. */
 const outageMsMin: Millis = 1_000
+/** A gap of this length between two samples is more than an ordinary scheduling delay. */
+export const suspensionMsMin: Millis = 1_000 + outageSampleMs
 /** A counted run gives up after an outage of this length, which is longer than a usual failover. */
 export const outageMsMax: Millis = 30_000
 

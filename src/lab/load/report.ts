@@ -175,6 +175,8 @@ export interface LoadReport {
   /** Whether a run with `requests` or `onePass` stopped because an outage had lasted 30 seconds. */
   readonly targetGone: boolean
   readonly outages: Outages
+  /** The total of the pauses of over a second in which the generator did not run, in milliseconds. */
+  readonly suspendedMs: Millis
   /** The request schedule of an open loop. Undefined for a closed loop. */
   readonly arrivals: Arrivals | undefined
   readonly keys: number
@@ -183,6 +185,7 @@ export interface LoadReport {
   /** The measured duration, in seconds. */
   readonly seconds: number
   readonly operations: number
+  /** The number of operations that were sent and failed. The tables of the command line add `unsent`. */
   readonly failed: number
   /** The number of successful operations per second. */
   readonly perSecond: number

@@ -61,6 +61,7 @@ export class LoadRun {
   /** Describes the reused keys that were missing before the run, if there were any. */
   private missingKeys: string | undefined
   private outages: Outages = { longestMs: 0, totalMs: 0 }
+  private suspendedMs: Millis = 0
   private readonly poller: NodeJS.Timeout
 
   private constructor(
@@ -186,6 +187,7 @@ export class LoadRun {
       })
       const worst = (name: keyof Outages) => Math.max(...results.map(({ outages }) => outages[name]))
       this.outages = { longestMs: worst('longestMs'), totalMs: worst('totalMs') }
+      this.suspendedMs += Math.max(...results.map(({ suspendedMs }) => suspendedMs))
       const isLast =
         untilMs >= this.settings.client.durationMs || results.every(({ isFinished }) => isFinished)
       this.isComplete = isLast && !this.isEnded
@@ -265,6 +267,7 @@ export class LoadRun {
       unfinished: !this.isComplete,
       targetGone: this.isTargetGone,
       outages: this.outages,
+      suspendedMs: this.suspendedMs,
       arrivals,
       keys,
       bucket: prepared.properties,

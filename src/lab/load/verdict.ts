@@ -41,8 +41,19 @@ export function judgeRun(report: Evidence, unchecked: string | undefined): Judge
   )
   if (report.operations === 0) doubts.push('the run was stopped before it measured anything')
   else if (doubt !== undefined) doubts.push(doubt)
+  if (isMostlyUnsent(report))
+    doubts.push(`${describeUnsent(report)}, so the target did not get the requested load`)
   if (doubts.length > 0) return { verdict: 'not-verified', problems: doubts, warnings }
   return { verdict: report.check === undefined ? 'not-verified' : 'passed', problems, warnings }
+}
+
+/** Unsent operations do not fail a run, because the generator may be at fault rather than the target. */
+function isMostlyUnsent({ operations, unsent }: Evidence): boolean {
+  return operations > 0 && unsent > operations
+}
+
+function describeUnsent({ operations, unsent }: Evidence): string {
+  return `${count(unsent)} of the ${count(operations + unsent)} operations that were due were never sent`
 }
 
 function failuresOf(report: Evidence): string[] {
@@ -112,8 +123,14 @@ export function isLate({
   )
 }
 
-function timeWarnings({ unfinished, seconds, outages, sla, arrivals, stolenShare }: Evidence): string[] {
+function timeWarnings(report: Evidence): string[] {
+  const { unfinished, seconds, outages, sla, arrivals, stolenShare, suspendedMs, unsent } = report
   const warnings: string[] = []
+  if (suspendedMs > 0)
+    warnings.push(
+      `the generator was suspended or blocked for ${inSeconds(suspendedMs)}, which distorts the throughput, latencies and failures: repeat the run`,
+    )
+  if (unsent > 0 && !isMostlyUnsent(report)) warnings.push(describeUnsent(report))
   if (unfinished)
     warnings.push(`the run is unfinished: it was stopped early, after ${inSeconds(seconds * 1000)}`)
   if (outages.longestMs > 0)

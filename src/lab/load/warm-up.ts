@@ -31,13 +31,15 @@ export function needsMoreWarmUp(rates: readonly number[], seconds: number): bool
   return later > earlier * steadyGrowthMax
 }
 
-/** A recovery from an event is no warm-up, and neither is a rate that follows the schedule. */
+/** Neither a recovery from an event or a suspension nor a rate that follows the schedule is a warm-up. */
 export function warmUpWarnings({
   rows,
   events,
   arrivals,
   queued,
-}: Pick<LoadReport, 'rows' | 'events' | 'arrivals' | 'queued'>): string[] {
+  suspendedMs,
+}: Pick<LoadReport, 'rows' | 'events' | 'arrivals' | 'queued' | 'suspendedMs'>): string[] {
+  if (suspendedMs > 0) return []
   if (arrivals !== undefined && (queued === 0 || typeof arrivals.rate === 'object')) return []
   const firstEvent = Math.min(...events.map(({ second }) => second))
   const whole = rows.filter(({ second, ms }) => second + 1 <= firstEvent && ms > 500)
