@@ -2,6 +2,7 @@
 // file with one row per second.
 
 import { formatArrivals } from '../../lab/load/arrivals.js'
+import { persistenceTexts } from '../../lab/load/comparison.js'
 import type { Latencies } from '../../lab/load/measured.js'
 import type { Check, EventReport, LoadReport, ServerReport, Step, Verdict } from '../../lab/load/report.js'
 import { bytes, table } from '../terminal/table.js'
@@ -176,13 +177,14 @@ export function payloadTable({ payloads = {}, latencies, perSecond: rate }: Load
 
 function serverLines(server: ServerReport): string[] {
   const { address, product = 'an unknown server', version, runId, memoryBytes, memoryBytesMax } = server
-  const { evictionPolicy, keys, deniedCommands } = server
+  const { evictionPolicy, keys, deniedCommands, appendOnly, appendFsync = 'unknown' } = server
   const state = [
     keys !== undefined && `${perSecond(keys)} keys`,
     memoryBytes !== undefined && `${bytes(memoryBytes)} used`,
     memoryBytesMax !== undefined &&
       (memoryBytesMax === 0 ? 'no memory limit' : `limit ${bytes(memoryBytesMax)}`),
     evictionPolicy && `policy ${evictionPolicy}`,
+    appendOnly !== undefined && (appendOnly ? `appendonly yes, appendfsync ${appendFsync}` : 'appendonly no'),
     deniedCommands.length > 0 && `no access to ${deniedCommands.join(' or ')}`,
   ].filter(Boolean)
   return [
@@ -215,6 +217,7 @@ export function settingLines(report: LoadReport): string[] {
     ...listOf('Run', run),
     ...listOf('Workload', report.parameters),
     ...listOf('Bucket', report.bucket),
+    ...(report.persistence ? [`Durability: the target ${persistenceTexts[report.persistence]}`] : []),
   ]
 }
 

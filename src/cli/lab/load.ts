@@ -5,6 +5,7 @@ import { writeFileSync } from 'node:fs'
 import { extname } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { version } from '../../base/version.js'
+import { withComparisonWarnings } from '../../lab/load/comparison.js'
 import type { LoadOptions } from '../../lab/load/options.js'
 import type { LoadReport } from '../../lab/load/report.js'
 import { warmUpSecondsMax } from '../../lab/load/warm-up.js'
@@ -222,7 +223,8 @@ async function run(args: readonly string[]): Promise<number> {
   if (html !== undefined) {
     const { renderHtml } = await import('./load-html.js')
     const origin = `Written by ringspun ${version} on ${new Date().toUTCString()}. Generator: ${describeMachine()}.`
-    writeFileSync(html, renderHtml([...earlier, ...reports], origin))
+    const compared = withComparisonWarnings([...earlier, ...reports]).slice(earlier.length)
+    writeFileSync(html, renderHtml([...earlier, ...compared], origin))
   }
   return exitCode
 }
@@ -281,7 +283,7 @@ async function measure(
     if (!isSearch) return await runByTurns(runs, (opened) => page.open(opened))
     const reports: LoadReport[] = []
     for (const each of runs) reports.push(await searchRate(each))
-    return reports
+    return withComparisonWarnings(reports)
   } finally {
     progress.end()
     await page.close()

@@ -44,7 +44,7 @@ import { type AnyWorkload, asWorkloadError, type WorkloadSettings, workloadError
 export interface Prepared extends Pick<Connection, 'stores' | 'guarantees'> {
   readonly isCache: boolean
   /** The actual properties of the bucket, if the target reports them. */
-  readonly properties: BucketProperties | undefined
+  readonly properties: Connection['properties']
   /** The requested properties of the bucket that holds the run's keys. */
   readonly bucket: Partial<BucketProperties>
   /** The workload's note to the user. */

@@ -1,6 +1,7 @@
 // `runLoad` and `runByTurns` run workloads against clusters and servers. They report throughput, latencies
 // and divergent versions, and whether any acknowledged write was lost.
 
+import { withComparisonWarnings } from './comparison.js'
 import { changesMembership } from './events.js'
 import { checkLoadOptions, type LoadOptions } from './options.js'
 import { refuseSharedKeys } from './preflight.js'
@@ -64,7 +65,7 @@ export async function runByTurns(
     for (const { signal } of all) signal?.removeEventListener('abort', end)
     leftovers = await Promise.all(runs.map((run) => run.close()))
   }
-  return reports.map((finished, at) => {
+  return withComparisonWarnings(reports).map((finished, at) => {
     const leftover = leftovers[at]
     const report = { ...finished, warnings: [...finished.warnings, ...inheritedEvents(runs, reports, at)] }
     return leftover === undefined

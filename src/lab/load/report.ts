@@ -115,6 +115,12 @@ export interface ProcessorTime {
   readonly process: number
 }
 
+/** Whether a target logs its writes to disk, and whether an acknowledgement waits for the fsync. */
+export type Persistence = 'none' | 'background' | 'fsync' | 'unknown'
+
+/** The properties of a measured bucket. A server does not report `clockEntries` and `ttl`. */
+export type MeasuredBucket = Omit<BucketProperties, 'clockEntries' | 'ttl'> & Partial<BucketProperties>
+
 /** One server of a Redis target, as it was before the run. A field that it does not report is undefined. */
 export interface ServerReport {
   readonly address: string
@@ -126,6 +132,9 @@ export interface ServerReport {
   /** The server's `maxmemory`, where 0 means no limit. */
   readonly memoryBytesMax: number | undefined
   readonly evictionPolicy: string | undefined
+  /** The Redis settings `appendonly` and `appendfsync`. For ringspun, see the report's `bucket`. */
+  readonly appendOnly: boolean | undefined
+  readonly appendFsync: string | undefined
   /** The number of keys in all databases, and how many of them have an expiry. */
   readonly keys: number | undefined
   readonly expiringKeys: number | undefined
@@ -180,8 +189,10 @@ export interface LoadReport {
   /** The request schedule of an open loop. Undefined for a closed loop. */
   readonly arrivals: Arrivals | undefined
   readonly keys: number
-  /** The properties of the measured bucket, if the target is a cluster in this process. */
-  readonly bucket: BucketProperties | undefined
+  /** The properties of the measured bucket, if the target is a ringspun cluster or server. */
+  readonly bucket: MeasuredBucket | undefined
+  /** Undefined for `empty:`. */
+  readonly persistence: Persistence | undefined
   /** The measured duration, in seconds. */
   readonly seconds: number
   readonly operations: number

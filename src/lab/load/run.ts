@@ -14,6 +14,7 @@ import { clearInterval, now, setInterval } from '../../runtime/threads/clock.js'
 import { allOrStop, Client, type ClientControl, type Prepared } from './client.js'
 import { startClientThreads } from './client-pool.js'
 import { type ClientSettings, warmUpPart } from './client-settings.js'
+import { persistenceOf } from './comparison.js'
 import { withLimitRemedy } from './connection-limit.js'
 import { EventTimers } from './event-timers.js'
 import type { HistogramLog } from './histogram-log.js'
@@ -251,11 +252,12 @@ export class LoadRun {
     const hits = one + two + more
     const isCache = prepared.isCache || measured.latencies.fill !== undefined
     const { seed, clients, inFlight, arrivals, keys } = client
+    const { servers = [] } = observed
     const report = {
       target: this.target.name,
       targetDescription: this.target.description,
       warmUpSeconds: client.warmUpMs / 1000 + this.defaultWarmUpSeconds,
-      servers: observed.servers ?? [],
+      servers,
       workload: typeof workload === 'string' ? workload : 'an object',
       parameters: client.parameters,
       note: prepared.note,
@@ -271,6 +273,7 @@ export class LoadRun {
       arrivals,
       keys,
       bucket: prepared.properties,
+      persistence: prepared.stores ? persistenceOf({ bucket: prepared.properties, servers }) : undefined,
       ...measured,
       sla: measured.sla.map((result, at) => this.qualify(result, sla[at] as ServiceLevel, measured.seconds)),
       stolenShare: this.steal.share,
@@ -327,7 +330,7 @@ export class LoadRun {
       .filter(({ text }) => !events.some((event) => event.text === text))
       .map(({ text }) => `the run ended before the event "${text}"`)
     if (
-      properties === undefined &&
+      this.target.cluster === undefined &&
       Object.keys(this.settings.client.bucket).some((name) => name !== 'conflicts')
     )
       warnings.push(

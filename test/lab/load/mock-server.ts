@@ -13,7 +13,7 @@ interface Request {
   readonly count: number
 }
 
-/** A GET returns its value. The other commands reply with OK, unless they return an error. */
+/** A GET returns its value. The other commands reply with OK, unless they return an error or an array. */
 export type Behavior = Readonly<Record<string, (request: Request) => unknown>>
 
 const correct: Behavior = {
@@ -40,6 +40,7 @@ export async function startMock(behavior: Behavior = {}, evictEvery = Number.POS
     if (name === 'GET' && count % evictEvery === 0 && data.delete(key)) evictions++
     const result = (behavior[name] ?? correct[name])?.({ data, key, value, count })
     if (result instanceof Error) return `-${result.message}\r\n`
+    if (Array.isArray(result)) return `*${result.length}\r\n${result.map(bulk).join('')}`
     return name === 'GET' ? bulk(result) : '+OK\r\n'
   }
   const sockets = new Set<Socket>()

@@ -15,7 +15,7 @@ import type { NodeStatus } from '../../../client/api/reports.js'
 import type { RedisAddress } from '../../../redis-client/address.js'
 import type { Receiver } from '../../../redis-client/pipe.js'
 import type { Action, LoadEvent } from '../events.js'
-import type { ServerReport } from '../report.js'
+import type { MeasuredBucket, ServerReport } from '../report.js'
 import type { Command } from '../workload.js'
 
 /** The result of a read: the key's versions, and the context for a write that replaces them. */
@@ -62,8 +62,8 @@ export interface Connection {
   readonly guarantees: Guarantees
   /** Whether the target stores values. If not, there is nothing to verify. */
   readonly stores: boolean
-  /** The properties of the bucket, if the target is a cluster in this process. */
-  readonly properties?: BucketProperties
+  /** The properties of the bucket, if the target is a ringspun cluster or server. */
+  readonly properties?: MeasuredBucket | undefined
   get(key: string, receiver: Receiver<Found>): void
   /** Reads from all replicas. The replicas that respond to a plain `get` may not have the last write. */
   getFromAll?(key: string): Promise<Found>

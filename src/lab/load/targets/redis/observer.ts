@@ -18,6 +18,9 @@ interface Abilities {
   /** The form of INFO that the server accepts, if any. */
   readonly info: readonly string[] | undefined
   readonly deniedCommands: readonly string[]
+  /** The settings of the append-only file, if the server allows CONFIG. */
+  readonly appendOnly: boolean | undefined
+  readonly appendFsync: string | undefined
 }
 
 interface Watched {
@@ -35,10 +38,16 @@ async function findInfo(pipe: Pipe, isRingspun: boolean): Promise<readonly strin
   return undefined
 }
 
+/** Reads a reply in which names and values alternate. An error has no fields. */
+function fieldOf(reply: unknown, name: string): string | undefined {
+  const words = Array.isArray(reply) ? reply.map(String) : []
+  return words.includes(name) ? words[words.indexOf(name) + 1] : undefined
+}
+
 async function probeAbilities(pipe: Pipe, prefix: string, hasSlotMap: boolean): Promise<Abilities> {
   const hello = await pipe.probe(['HELLO'])
   const words = Array.isArray(hello) ? hello.map(String) : []
-  const field = (name: string) => (words.includes(name) ? words[words.indexOf(name) + 1] : undefined)
+  const field = (name: string) => fieldOf(hello, name)
   const product = words.includes('ringspun') ? 'ringspun' : field('server')
   const info = await findInfo(pipe, product === 'ringspun')
   // ringspun has no access control lists, and would write a tombstone.
@@ -50,7 +59,10 @@ async function probeAbilities(pipe: Pipe, prefix: string, hasSlotMap: boolean): 
     'CLUSTER SLOTS': field('mode') === 'cluster' && !hasSlotMap,
   }
   const deniedCommands = Object.entries(isDenied).flatMap(([name, denied]) => (denied ? name : []))
-  return { product, version: field('version'), info, deniedCommands }
+  const config = product === 'ringspun' ? [] : await pipe.probe(['CONFIG', 'GET', 'append*'])
+  const [logs, appendFsync] = [fieldOf(config, 'appendonly'), fieldOf(config, 'appendfsync')]
+  const appendOnly = logs === undefined ? undefined : logs === 'yes'
+  return { product, version: field('version'), info, deniedCommands, appendOnly, appendFsync }
 }
 
 export class RedisObserver {
@@ -72,6 +84,8 @@ export class RedisObserver {
       ...report,
       product: report.product ?? abilities.product,
       version: report.version ?? abilities.version,
+      appendOnly: report.appendOnly ?? abilities.appendOnly,
+      appendFsync: abilities.appendFsync,
       deniedCommands: abilities.deniedCommands,
     }))
     const records = this.watched.map((each) => ({

@@ -9,6 +9,7 @@ import type { Pipe, Receiver } from '../../../../redis-client/pipe.js'
 import type { Reply } from '../../../../redis-client/reply-reader.js'
 import type { Word } from '../../../../redis-client/request-writer.js'
 import { openRouter, type Router } from '../../../../redis-client/router.js'
+import type { MeasuredBucket } from '../../report.js'
 import type { Command } from '../../workload.js'
 import {
   type Connection,
@@ -41,22 +42,17 @@ export async function connectToRedis(
   const router = await openRouter(address)
   try {
     if (!isRingspun)
-      return new RedisConnection(
-        router,
-        prefix,
-        redisGuarantees,
-        canScan ? undefined : new WrittenKeys(['DEL']),
-      )
+      return new RedisConnection(router, prefix, undefined, canScan ? undefined : new WrittenKeys(['DEL']))
     const [pipe] = (await router.primaries()) as [Pipe]
     // A database in the URL wins over the bucket that the workload prefers.
     if (bucket.conflicts === 'siblings' && address.database === 0) {
       const reply = await pipe.send(['RS.BUCKET', siblingsBucket, 'CONFLICTS', 'siblings'])
       // The protocol cannot list the keys of this bucket.
       const written = new WrittenKeys(['RS.DEL', siblingsBucket])
-      return new SiblingsConnection(router, prefix, guaranteesIn(reply), written)
+      return new SiblingsConnection(router, prefix, propertiesIn(reply), written)
     }
     const reply = await pipe.send(['RS.BUCKET', address.database === 0 ? 'default' : `@${address.database}`])
-    return new RedisConnection(router, prefix, guaranteesIn(reply))
+    return new RedisConnection(router, prefix, propertiesIn(reply))
   } catch (error) {
     router.close()
     throw error
@@ -64,17 +60,18 @@ export async function connectToRedis(
 }
 
 /** Interprets the reply to RS.BUCKET, in which names and values alternate. */
-function guaranteesIn(reply: Reply): Guarantees {
+function propertiesIn(reply: Reply): MeasuredBucket {
   const words = (reply as readonly Reply[]).map(String)
   const field = (name: string) => words[words.indexOf(name) + 1]
-  return guaranteesOf({
+  return {
+    conflicts: field('conflicts') as BucketProperties['conflicts'],
     n: Number(field('n')),
     r: Number(field('r')),
     w: Number(field('w')),
-    conflicts: field('conflicts') as BucketProperties['conflicts'],
+    dw: Number(field('dw')),
     durability: field('durability') as BucketProperties['durability'],
-    exact: words.includes('exact'),
-  })
+    ...(words.includes('exact') && { exact: true }),
+  }
 }
 
 /** Converts the reply to a GET or an RS.GET. */
@@ -97,16 +94,19 @@ class ReadReceiver implements Receiver<Reply> {
 
 class RedisConnection implements Connection {
   readonly stores = true
+  readonly guarantees: Guarantees
   private readonly cursors = new Map<Pipe, string>()
   private scans = 0
 
   constructor(
     protected readonly router: Router,
     protected readonly prefix: string,
-    readonly guarantees: Guarantees,
+    readonly properties: MeasuredBucket | undefined,
     /** Undefined if cleanup can find the keys with SCAN. */
     protected readonly written?: WrittenKeys,
-  ) {}
+  ) {
+    this.guarantees = properties === undefined ? redisGuarantees : guaranteesOf(properties)
+  }
 
   get(key: string, receiver: Receiver<Found>): void {
     const name: Word = [this.prefix, key]

@@ -30,6 +30,7 @@ function parseInfo(text: string) {
       memoryBytes: number('used_memory'),
       memoryBytesMax: number('maxmemory'),
       evictionPolicy: fields.get('maxmemory_policy'),
+      appendOnly: fields.has('aof_enabled') ? number('aof_enabled') === 1 : undefined,
       keys: hasKeyspace ? sum(/^db\d+:keys=(\d+)/gm) : undefined,
       expiringKeys: hasKeyspace ? sum(/^db\d+:keys=\d+,expires=(\d+)/gm) : undefined,
     },
@@ -80,7 +81,7 @@ export class ServerHistory {
     this.evictsAnyKey ||= !info.description.evictionPolicy?.startsWith('volatile-')
   }
 
-  get report(): Omit<ServerReport, 'deniedCommands'> {
+  get report(): Omit<ServerReport, 'deniedCommands' | 'appendFsync'> {
     const evictions = this.last?.evicted === undefined ? undefined : this.counts.evictions
     return { address: this.address, ...(this.first ?? parseInfo('')).description, ...this.counts, evictions }
   }
