@@ -182,7 +182,8 @@ export const guardedModules: Readonly<Record<string, readonly Layer[]>> = {
   'node:tls': ['src/server', 'src/redis-client'],
   'node:http': ['src/monitor'],
   'node:https': ['src/monitor'],
-  'node:child_process': ['src/processes', 'src/cli'],
+  // The load generator can run its clients in processes.
+  'node:child_process': ['src/processes', 'src/lab/load', 'src/cli'],
 }
 
 /** The entry points `ringspun` and `ringspun/load`, which may re-export from other files. */
