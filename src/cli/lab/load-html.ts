@@ -64,6 +64,9 @@ const metrics: readonly Metric[] = [
   ['Of those, never sent', ({ arrivals, unsent }) => (arrivals || unsent ? unsent : undefined), perSecond],
   ['Longest outage (ms)', ({ outages }) => outages?.longestMs, perSecond],
   ['Hit ratio', ({ hitRatio }) => hitRatio, (share) => percent(share, 2)],
+  ['Loads that reached the origin', ({ originLoads }) => originLoads, perSecond],
+  ['Client CPU time per operation (µs)', ({ processor }) => processor.clients, (micros) => micros.toFixed(1)],
+  ['Server CPU time per operation (µs)', ({ processor }) => processor.server, (micros) => micros.toFixed(1)],
   ['Generator busy', ({ generator }) => generator.busy, (share) => percent(share, 0)],
 ]
 

@@ -38,18 +38,35 @@ export function render(reports: readonly LoadReport[]): string[] {
   const top = isAlone
     ? table(operationTitles, operationTable(reports[0] as LoadReport).rows)
     : compare(reports)
-  return [...top, ...sections]
+  return [...top, ...compareCaches(reports), ...sections]
+}
+
+/** Compares the hit ratios, origin loads and CPU times, if one target is the shared cache. */
+function compareCaches(reports: readonly LoadReport[]): string[] {
+  if (reports.length === 1 || reports.every(({ cache }) => cache === undefined)) return []
+  const [title, ...labels] = labelColumn(reports)
+  const rows = reports.map(({ hitRatio, originLoads, processor }, run) => [
+    labels[run] as string,
+    hitRatio === undefined ? '-' : percent(hitRatio, 2),
+    originLoads === undefined ? '-' : perSecond(originLoads),
+    ...[processor.clients, processor.server].map((micros) => micros?.toFixed(1) ?? '-'),
+  ])
+  return ['', ...table([title, 'HIT RATIO', 'ORIGIN LOADS', 'CLIENT CPU µs/OP', 'SERVER CPU µs/OP'], rows)]
+}
+
+function labelColumn(reports: readonly LoadReport[]): [title: string, ...labels: string[]] {
+  const labels = labelsOf(reports.map(({ target }) => target))
+  const width = Math.max('TARGET'.length, ...labels.map(({ length }) => length))
+  return ['TARGET'.padEnd(width), ...labels.map((label) => label.padEnd(width))]
 }
 
 /** Counts failures in the latencies, because a target that refuses requests would otherwise look fast. */
 function compare(reports: readonly LoadReport[]): string[] {
-  const labels = labelsOf(reports.map(({ target }) => target))
-  const width = Math.max('TARGET'.length, ...labels.map(({ length }) => length))
-  const rows = reports.flatMap((report, run) => {
-    const label = (labels[run] as string).padEnd(width)
-    return operationTable(report, true).rows.map((row) => [label, ...row])
-  })
-  const lines = table(['TARGET'.padEnd(width), ...operationTitles], rows)
+  const [title, ...labels] = labelColumn(reports)
+  const rows = reports.flatMap((report, run) =>
+    operationTable(report, true).rows.map((row) => [labels[run] as string, ...row]),
+  )
+  const lines = table([title, ...operationTitles], rows)
   if (reports.every(({ failed, unsent }) => failed + unsent === 0)) return lines
   return [...lines, '', 'An operation that failed or was never sent counts as infinitely slow (∞).']
 }
@@ -200,7 +217,7 @@ export function settingLines(report: LoadReport): string[] {
     workload,
     seconds: Number(seconds.toFixed(2)),
     'warm-up': report.warmUpSeconds,
-    threads,
+    ...(report.processes === undefined ? { threads } : { processes: report.processes }),
     'in flight': report.inFlight,
     keys,
     seed,
@@ -241,6 +258,8 @@ export function notesOf(report: LoadReport): string[] {
   if (unsent > 0)
     lines.push(`${perSecond(unsent)} operations were due but never sent; the column FAILED includes them`)
   if (hitRatio !== undefined) lines.push(`hit ratio ${percent(hitRatio, 2)}`)
+  if (report.originLoads !== undefined)
+    lines.push(`${perSecond(report.originLoads)} loads reached the origin`)
   const { none, one, two, more } = versions
   const reads = none + one + two + more
   if (reads > 0) {
@@ -255,6 +274,10 @@ export function notesOf(report: LoadReport): string[] {
       : ''
     lines.push(`each operation takes ${processor.clients.toFixed(2)} µs of CPU time in client threads${all}`)
   }
+  if (processor.server !== undefined)
+    lines.push(
+      `each operation takes ${processor.server.toFixed(2)} µs of CPU time in the ${report.cache ? 'holder process' : 'server'}`,
+    )
   lines.push(`the generator was ${percent(generator.busy, 0)} busy, in its busiest client thread`)
   if (lateness !== undefined) {
     lines.push(
@@ -270,12 +293,15 @@ export function notesOf(report: LoadReport): string[] {
   }
   if (search?.rate !== undefined)
     lines.push(`the highest rate that meets the service level is ${perSecond(search.rate)} per second`)
-  return check === undefined ? lines : [...lines, ...checkLines(check)]
+  return check === undefined ? lines : [...lines, ...checkLines(check, report.cache !== undefined)]
 }
 
-function checkLines(check: Check): string[] {
+function checkLines(check: Check, isCache: boolean): string[] {
   const [reads, stale, corrupt] = [check.reads, check.staleReads, check.corruptReads].map(perSecond)
-  const lines = [checkLine(check), `${reads} reads checked: ${stale} stale, ${corrupt} corrupt`]
+  const writes = isCache
+    ? `${perSecond(check.writes)} loads and writes (incl. unmeasured ones); the cache evicted ${perSecond(check.evictions)} entries`
+    : checkLine(check)
+  const lines = [writes, `${reads} reads checked: ${stale} stale, ${corrupt} corrupt`]
   if (check.untrackedReads > 0)
     lines.push(`${perSecond(check.untrackedReads)} more reads were of keys outside the verified sample`)
   if (check.crowded > 0)

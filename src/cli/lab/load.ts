@@ -37,7 +37,7 @@ const options: readonly Option[] = [
   {
     name: 'target',
     value: 'URL',
-    help: 'redis://HOST:PORT, cluster: or empty:; repeat it to compare targets',
+    help: 'redis://HOST:PORT, cluster:, cache: or empty:; repeat it to compare targets',
     default: 'cluster:',
     isRepeatable: true,
   },
@@ -63,6 +63,7 @@ const options: readonly Option[] = [
     help: `seconds of the workload before measuring (default: up to ${warmUpSecondsMax}, on throwaway keys)`,
   },
   { name: 'threads', value: 'T', help: 'client threads', default: '1' },
+  { name: 'processes', value: 'P', help: 'client processes, instead of --threads' },
   { name: 'in-flight', value: 'N', help: 'operations in flight per thread', default: '64' },
   { name: 'connections', value: 'N', help: 'connections from each thread to each server', default: '1' },
   { name: 'pipeline', value: 'N', help: 'operations in flight per connection, instead of --in-flight' },
@@ -105,6 +106,7 @@ const help = `Usage: ringspun load [--target URL] [--workload NAME] [OPTIONS]
 
 Measures throughput and latency, and checks every read against the acknowledged writes. A target is one of:
   cluster:                 a new cluster in this process; cluster:?nodes=4&dir=./data&w=3 sets options of Cluster.open
+  cache:?memory=64mb       a new shared cluster.cache with this budget; also takes nodes and threads
   redis://HOST:PORT        ringspun serve, Redis, Valkey or a Redis Cluster. The run uses its own keys and deletes them
   rediss://default@HOST    a server with TLS (&ca=FILE names the CA), with the password in RINGSPUN_PASSWORD
   unix:///PATH             a server on a Unix socket
@@ -121,6 +123,7 @@ Examples:
   ringspun load --seconds 30 --event '10s kill node 2'
   ringspun load --target redis://127.0.0.1:6379 --target redis://127.0.0.1:7379
   ringspun load --target 'cluster:?r=1&w=3' --target 'cluster:?r=2&w=2' --rate 500 --event '2s kill node 2 for 5s'
+  ringspun load --target cache: --target redis://127.0.0.1:6379 --workload cache --processes 4 --rate 2000
   ringspun load --sla p99.9=20ms@5000rps
   ringspun load --workload ycsb-a:reads=0.9,size=100..4000 --search --sla p99.9=20ms --html report.html
 
@@ -158,6 +161,7 @@ function loadOptions(given: Arguments): CommonOptions {
     warmUpSeconds: secondsOption(given, 'warm-up', 0),
     seed: integerOption(given, 'seed', 0, 2 ** 32 - 1),
     threads: integerOption(given, 'threads', 1, 64),
+    processes: integerOption(given, 'processes', 1, 64),
     inFlight: integerOption(given, 'in-flight', 1, 65_536),
     connections: integerOption(given, 'connections', 1, 256),
     pipeline: integerOption(given, 'pipeline', 1, 65_536),

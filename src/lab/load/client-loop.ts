@@ -8,7 +8,6 @@
 // Invariant: the order of the operations depends only on the seed, unless the workload reacts to responses or
 // to the time.
 
-import type { RecordableHistogram } from 'node:perf_hooks'
 import type { Random } from '../../base/random.js'
 import { sleep } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
@@ -28,11 +27,11 @@ import type { IntervalRecorder } from './histogram-log.js'
 import { KeyOrder } from './key-order.js'
 import {
   type Measured,
-  newHistogram,
   newMeasured,
   noteWrong,
   recordMillis,
   resetMeasured,
+  type Samples,
 } from './measured.js'
 import type { WakeUps } from './metronome.js'
 import { isOutageTooLong, outageSampleMs, suspensionMsMin } from './outages.js'
@@ -50,7 +49,7 @@ const turnOperationsMax = 512
 const lateMsMax: Millis = 1_000
 
 /** Receives the measurements of the run's second at offset `second`. Resolves when `measured` is reusable. */
-export type ReportSecond = (second: number, ms: Millis, measured: Measured) => Promise<void>
+export type ReportSecond = (second: number, ms: Millis, measured: Measured<Samples>) => Promise<void>
 
 /** The number of operations that a client may send in the whole run, and that it has sent so far. */
 export interface Quota {
@@ -62,7 +61,8 @@ export interface LoopSettings {
   readonly workload: AnyWorkload
   readonly session: Session
   readonly quota: Quota
-  readonly steps: Steps | undefined
+  readonly steps: Steps<Samples> | undefined
+  readonly newSamples: () => Samples
   readonly recorder: IntervalRecorder | undefined
   /** The maximum number of operations in flight. */
   readonly inFlight: number
@@ -108,8 +108,8 @@ export class ClientLoop implements SlotOwner {
   private readonly free: Slot[] = []
   private readonly order: KeyOrder | undefined
   private readonly moment: { elapsedMs: Millis; durationMs: Millis }
-  private measured = newMeasured()
-  private readonly spares: Measured[] = []
+  private measured: Measured<Samples> = newMeasured()
+  private readonly spares: Measured<Samples>[] = []
   private reported: Promise<unknown> = Promise.resolve()
   private second: number
   private secondBegan: Millis
@@ -252,6 +252,10 @@ export class ClientLoop implements SlotOwner {
     this.release(slot)
   }
 
+  loading(): void {
+    this.measured.originLoads++
+  }
+
   failed(slot: Slot, error: unknown): void {
     const { code } = failureOf(error)
     try {
@@ -382,24 +386,24 @@ export class ClientLoop implements SlotOwner {
     measured.failed[type] = (measured.failed[type] ?? 0) + 1
     measured.errors[code] = (measured.errors[code] ?? 0) + 1
     measured.errorExamples[code] ??= message
-    measured.failures ??= newHistogram()
+    measured.failures ??= this.settings.newSamples()
     recordMillis(measured.failures, slot.ended - slot.intended)
     const step = this.settings.steps?.at(slot.intended - this.startAt)
     if (step !== undefined) step.failed++
   }
 
-  private histogramOf(kind: string): RecordableHistogram {
+  private histogramOf(kind: string): Samples {
     const { latencies } = this.measured
     let histogram = latencies[kind]
     if (histogram === undefined) {
-      histogram = newHistogram()
+      histogram = this.settings.newSamples()
       latencies[kind] = histogram
     }
     return histogram
   }
 
   private noteArrival({ intended, began, ended }: Slot): void {
-    this.measured.lateness ??= newHistogram()
+    this.measured.lateness ??= this.settings.newSamples()
     recordMillis(this.measured.lateness, began - intended)
     const due = this.settings.steps?.at(intended - this.startAt)
     if (due !== undefined) recordMillis(due.latencies, ended - intended)

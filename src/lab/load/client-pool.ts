@@ -12,7 +12,7 @@ import type { ClientTask } from './client-thread.js'
 import type { LedgerMemory } from './ledger/key-table.js'
 import type { Address } from './targets/connection.js'
 
-interface ClientThreads {
+export interface Clients {
   readonly clients: readonly ClientControl[]
   end(): Promise<void>
 }
@@ -23,7 +23,7 @@ export function startClientThreads(
   address: Address,
   memory: LedgerMemory | undefined,
   metronomes: readonly MessagePort[],
-): ClientThreads {
+): Clients {
   const { clients: count } = settings
   const pool = startThreads(new URL('./client-thread.js', import.meta.url), 'runClient', count)
   const remotes: Remote<ClientControl>[] = []
@@ -54,7 +54,7 @@ export function startClientThreads(
   }
 }
 
-function controlOf(remote: Remote<ClientControl>, died: Promise<never>): ClientControl {
+export function controlOf(remote: Remote<ClientControl>, died: Promise<never>): ClientControl {
   const call = <T>(response: Promise<T>): Promise<T> => Promise.race([response, died])
   const notify = (response: Promise<void>) => void response.catch(() => {})
   return {

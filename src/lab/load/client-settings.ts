@@ -10,6 +10,8 @@ import type { Template } from './workloads/commands.js'
 export interface ClientSettings {
   readonly seed: number
   readonly clients: number
+  /** Whether each client is a process instead of a thread. */
+  readonly usesProcesses: boolean
   readonly keys: number
   readonly parameters: Readonly<Record<string, string | number>>
   readonly inFlight: number

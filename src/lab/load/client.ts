@@ -1,6 +1,6 @@
-// One client of the load generator, which runs in its own thread or in the calling thread. It writes its
-// share of the initial keys, runs the workload, and verifies its share of the ledger. Functions cannot be
-// sent to another thread, so a client's task is plain data.
+// One client of the load generator, which runs in its own thread or process, or in the calling thread. It
+// writes its share of the initial keys, runs the workload, and verifies its share of the ledger. Functions
+// cannot be sent to another thread, so a client's task is plain data.
 
 import type { Random } from '../../base/random.js'
 import type { Millis } from '../../base/units.js'
@@ -30,6 +30,7 @@ import { createLedgerMemory, KeyTable, type LedgerMemory } from './ledger/key-ta
 import { Ledger } from './ledger/ledger.js'
 import { Marker } from './ledger/marks.js'
 import { WriteSample } from './ledger/write-sample.js'
+import { newHistogram, type Samples } from './measured.js'
 import { WakeUps } from './metronome.js'
 import { optionError } from './option-error.js'
 import { OutageMeter } from './outages.js'
@@ -85,6 +86,8 @@ export interface ClientParts {
   /** Undefined if values need neither verification nor marks. */
   readonly memory: LedgerMemory | undefined
   readonly connect: (bucket: Partial<BucketProperties>) => Promise<Connection>
+  /** Creates the recorders of latencies, which are histograms by default. */
+  readonly newSamples?: () => Samples
 }
 
 /** A substitute workload may be heavier than the run's, and must not overload the target in an open loop. */
@@ -200,12 +203,14 @@ export class Client implements ClientControl {
   async run(part: Part, reportSecond: ReportSecond): Promise<PartResult> {
     const { inFlight, durationMs, hasDuration, arrivals, plannedFaults } = this.parts.settings
     const { workload, session, quota, recorder, schedule } = this
+    const { newSamples = newHistogram } = this.parts
     this.loop = new ClientLoop({
       workload,
       session,
       quota,
       recorder,
-      steps: Steps.of(arrivals, durationMs),
+      steps: Steps.of(arrivals, durationMs, newSamples),
+      newSamples,
       hasDuration,
       // Otherwise, the warm-up could leave more operations in flight than the run may have in all.
       inFlight: Math.min(inFlight, Math.max(1, quota.total)),

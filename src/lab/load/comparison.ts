@@ -2,6 +2,7 @@
 //
 // Invariant: a setting that a server does not reveal is reported as unknown, and is never assumed.
 
+import { bytes } from '../../monitor/format-number.js'
 import type { LoadReport, Persistence } from './report.js'
 
 export const persistenceTexts: Readonly<Record<Persistence, string>> = {
@@ -41,10 +42,29 @@ const quorums: Difference = (a, b) => {
   return `the targets differ in their quorums: (n, r, w, dw) is (${own}) here, and (${other}) on ${a.target}`
 }
 
+/** Memory limits count as equal within this factor. */
+const memoryFactorMax = 1.1
+
+/** Unequal memory matters only once a target has evicted. */
+const memory: Difference = (a, b) => {
+  const cache = a.cache ?? b.cache
+  const { servers = [], target } = a.cache === undefined ? a : b
+  if (cache === undefined || servers.length === 0 || ![cache, ...servers].some(({ evictions }) => evictions))
+    return undefined
+  let free = 0
+  for (const { memoryBytesMax, memoryBytes = 0 } of servers) {
+    if (memoryBytesMax === undefined) return undefined
+    free += memoryBytesMax === 0 ? Number.POSITIVE_INFINITY : Math.max(0, memoryBytesMax - memoryBytes)
+  }
+  if (Math.max(free / cache.memory, cache.memory / free) <= memoryFactorMax) return undefined
+  const room = Number.isFinite(free) ? `${bytes(free)} free` : 'no limit'
+  return `the targets differ in memory, which affects their hit ratios: the cache had ${bytes(cache.memory)}, and ${target} had ${room}`
+}
+
 /** Gives each report one warning for each way in which its target differs from an earlier one. */
 export function withComparisonWarnings(reports: readonly LoadReport[]): LoadReport[] {
   return reports.map((report, at) => {
-    const added = [durability, quorums].flatMap((differ) =>
+    const added = [durability, quorums, memory].flatMap((differ) =>
       reports
         .slice(0, at)
         .flatMap((earlier) => differ(earlier, report) ?? [])

@@ -75,7 +75,7 @@ export async function runByTurns(
 }
 
 function isRingspun({ address, cluster }: Target): boolean {
-  return address?.type === 'redis' ? address.isRingspun : cluster !== undefined
+  return address?.type === 'redis' ? address.isRingspun : address?.type === 'cache' || cluster !== undefined
 }
 
 /** Warns about the events of earlier runs that were still in effect when the run at `later` started. */

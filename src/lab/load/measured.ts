@@ -4,6 +4,7 @@
 
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks'
 import type { Millis } from '../../base/units.js'
+import { addCounts, type LatencyCounts } from './latency-counts.js'
 import { addPayload, type Payload } from './payload.js'
 import type { Operation } from './workload.js'
 
@@ -18,12 +19,20 @@ export function newHistogram(): RecordableHistogram {
   return createHistogram({ lowest: nanosMin, highest: nanosMax, figures: 3 })
 }
 
+/** The latencies of a client thread, or of a client process. */
+export type Samples = RecordableHistogram | LatencyCounts
+
+export function addSamples(sum: RecordableHistogram, more: Samples): void {
+  if ('byNanos' in more) addCounts(sum, more, newHistogram)
+  else sum.add(more)
+}
+
 export function nanosOf(ms: Millis): number {
   const nanos = Math.floor(ms * 1e6)
   return nanos < 1 ? 1 : nanos > nanosMax ? nanosMax : nanos
 }
 
-export function recordMillis(histogram: RecordableHistogram, ms: Millis): void {
+export function recordMillis(histogram: Samples, ms: Millis): void {
   histogram.record(nanosOf(ms))
 }
 
@@ -110,19 +119,21 @@ export interface Versions {
  * The measurements of one second, for one client thread or summed over all. This is plain data apart from the
  * histograms, which can also be sent between threads.
  */
-export interface Measured {
+export interface Measured<H extends Samples = RecordableHistogram> {
   /** One histogram per operation type or command template, created on first use. */
-  readonly latencies: Record<string, RecordableHistogram>
+  readonly latencies: Record<string, H>
   /** The latencies of failed requests. */
-  failures: RecordableHistogram | undefined
+  failures: H | undefined
   /** How long after their scheduled time the requests of an open loop were sent. */
-  lateness: RecordableHistogram | undefined
+  lateness: H | undefined
   /** The number of failed requests per operation type. */
   failed: Record<string, number>
   /** The number of failed requests per error code. */
   errors: Record<string, number>
   readonly versions: Versions
   payloads: Record<string, Payload>
+  /** The number of fetches from the simulated origin. */
+  originLoads: number
   /** The number of results that failed the workload's check. `wrongExamples` has the first few reasons. */
   wrong: number
   wrongExamples: string[]
@@ -143,6 +154,7 @@ export function newMeasured(): Measured {
     errors: {},
     payloads: {},
     versions: { none: 0, one: 0, two: 0, more: 0 },
+    originLoads: 0,
     wrong: 0,
     wrongExamples: [],
     errorExamples: {},
@@ -152,7 +164,7 @@ export function newMeasured(): Measured {
 }
 
 /** Resets the measurements for the next second. Histograms are reused, because creating one takes 1 ms. */
-export function resetMeasured(measured: Measured): void {
+export function resetMeasured(measured: Measured<Samples>): void {
   for (const histogram of Object.values(measured.latencies)) histogram.reset()
   measured.failures?.reset()
   measured.lateness?.reset()
@@ -161,28 +173,29 @@ export function resetMeasured(measured: Measured): void {
   measured.payloads = {}
   measured.errorExamples = {}
   Object.assign(measured.versions, { none: 0, one: 0, two: 0, more: 0 })
+  measured.originLoads = 0
   measured.wrong = 0
   measured.wrongExamples = []
 }
 
 const examplesMax = 10
 
-export function noteWrong(measured: Measured, reason: string): void {
+export function noteWrong(measured: Measured<Samples>, reason: string): void {
   measured.wrong++
   if (measured.wrongExamples.length < examplesMax) measured.wrongExamples.push(reason)
 }
 
-export function addMeasured(sum: Measured, more: Measured): void {
+export function addMeasured(sum: Measured, more: Measured<Samples>): void {
   for (const [kind, histogram] of Object.entries(more.latencies)) {
     if (histogram.count === 0) continue
     sum.latencies[kind] ??= newHistogram()
-    sum.latencies[kind].add(histogram)
+    addSamples(sum.latencies[kind], histogram)
   }
   for (const name of ['failures', 'lateness'] as const) {
     const histogram = more[name]
     if (histogram === undefined || histogram.count === 0) continue
     sum[name] ??= newHistogram()
-    sum[name].add(histogram)
+    addSamples(sum[name], histogram)
   }
   for (const [kind, count] of Object.entries(more.failed)) sum.failed[kind] = (sum.failed[kind] ?? 0) + count
   for (const [code, count] of Object.entries(more.errors)) sum.errors[code] = (sum.errors[code] ?? 0) + count
@@ -190,6 +203,7 @@ export function addMeasured(sum: Measured, more: Measured): void {
   for (const [type, payload] of Object.entries(more.payloads)) addPayload(sum.payloads, type, payload)
   sum.errorExamples = { ...more.errorExamples, ...sum.errorExamples }
   sum.busy = Math.max(sum.busy, more.busy)
+  sum.originLoads += more.originLoads
   sum.wrong += more.wrong
   sum.wrongExamples = [...sum.wrongExamples, ...more.wrongExamples].slice(0, examplesMax)
 }

@@ -13,6 +13,7 @@ import { type ClientSettings, isWarmUp, type Part, scheduleOf, warmUpScheduleOf 
 const pauseMs: Millis = 0.05
 
 let ports: readonly MessagePort[] = []
+let firstClient = 0
 let settings: ClientSettings
 let runSchedules: readonly Schedule[] = []
 
@@ -20,17 +21,19 @@ let runSchedules: readonly Schedule[] = []
 export function connect(task: {
   readonly settings: ClientSettings
   readonly ports: readonly MessagePort[]
+  readonly firstClient: number
 }): void {
   ports = task.ports
+  firstClient = task.firstClient
   settings = task.settings
-  runSchedules = ports.map((_, client) => scheduleOf(settings, client) as Schedule)
+  runSchedules = ports.map((_, at) => scheduleOf(settings, firstClient + at) as Schedule)
 }
 
 /** Blocks the thread and sends wake-ups until the last request of the part is due. */
 export function keepTime(part: Part): void {
   const { startAt, untilMs } = part
   const schedules = isWarmUp(part)
-    ? ports.map((_, client) => warmUpScheduleOf(settings, client) as Schedule)
+    ? ports.map((_, at) => warmUpScheduleOf(settings, firstClient + at) as Schedule)
     : runSchedules
   for (;;) {
     const next = schedules.reduce((least, each) => Math.min(least, each.next), Number.POSITIVE_INFINITY)

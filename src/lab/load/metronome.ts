@@ -13,11 +13,15 @@ export interface Metronome {
   end(): Promise<void>
 }
 
-export async function startMetronome(settings: ClientSettings): Promise<Metronome> {
-  const channels = Array.from({ length: settings.clients }, () => new MessageChannel())
+/** With `only`, the metronome wakes just that client, as in a client process. */
+export async function startMetronome(settings: ClientSettings, only?: number): Promise<Metronome> {
+  const channels = Array.from(
+    { length: only === undefined ? settings.clients : 1 },
+    () => new MessageChannel(),
+  )
   const pool = startThreads(new URL('./metronome-thread.js', import.meta.url), 'connect', 1)
   const ports = channels.map(({ port2 }) => port2)
-  await pool.run({ settings, ports }, { transferList: ports })
+  await pool.run({ settings, ports, firstClient: only ?? 0 }, { transferList: ports })
   return {
     ports: channels.map(({ port1 }) => port1),
     start: (part) => {

@@ -39,8 +39,8 @@ export type OnRow = (row: Row, latencies: RecordableHistogram) => void
 export interface LoadOptions {
   /**
    * What to put under load: an open cluster, the options for a temporary cluster, or a URL. `'cluster:'`
-   * opens a cluster with default options, and `'empty:'` responds immediately, which measures the generator's
-   * own overhead.
+   * opens a cluster with default options, `'cache:?memory=64mb'` opens a shared cache, and `'empty:'`
+   * responds immediately, which measures the generator's own overhead.
    */
   readonly target: TargetInput
   /**
@@ -87,6 +87,11 @@ export interface LoadOptions {
    * @defaultValue 1
    */
   readonly threads?: number
+  /**
+   * Runs the clients in this many processes instead of in threads, from 1 to 64. It does not work with a
+   * cluster in this process, and its verification needs Linux.
+   */
+  readonly processes?: number
   /**
    * The operations that each thread keeps in flight, from 1 to 65,536. With `arrivals`, this is an upper
    * limit: further operations are queued, and their latency includes the wait.
@@ -171,6 +176,7 @@ export const loadShape: Shape<LoadOptions> = {
   warmUpSeconds: numberIn(0, 3600),
   seed: integer(0, 2 ** 32 - 1),
   threads: integer(1, 64),
+  processes: integer(1, 64),
   inFlight: orNull(integer(1, inFlightMax)),
   connections: integer(1, 256),
   pipeline: integer(1, inFlightMax),
@@ -249,7 +255,9 @@ function withFileDefaults(
     ...(recordcount > 0 && { keys: recordcount }),
     ...(operationcount > 0 && !hasEnd && { requests: operationcount }),
     ...(maxexecutiontime > 0 && !hasEnd && { seconds: maxexecutiontime }),
-    ...(threadcount > 0 && { inFlight: Math.ceil(threadcount / (options.threads ?? 1)) }),
+    ...(threadcount > 0 && {
+      inFlight: Math.ceil(threadcount / (options.processes ?? options.threads ?? 1)),
+    }),
     ...(target > 0 && { arrivals: `fixed:${target}` }),
     ...Object.fromEntries(given),
     target: options.target,
@@ -296,6 +304,8 @@ function checkCombination(client: ClientSettings, workload: RunSettings['workloa
 export function checkLoadOptions(given: LoadOptions): RunSettings {
   checkOptionNames(given)
   loadShape.target('target', given.target)
+  if (given.processes !== undefined && given.threads !== undefined)
+    throw optionError('processes', 'each client process has one thread: set either processes or threads')
   const templates = (given.commands ?? []).map(parseTemplate)
   const preset = templates.length > 0 ? commandsWorkload.name : workloadDefault
   const { workload, parameters } = checkWorkload(given.workload ?? preset, given.parameters)
@@ -319,7 +329,8 @@ export function checkLoadOptions(given: LoadOptions): RunSettings {
     durationMs: seconds * 1000,
     warmUpMs: warmUpSeconds * 1000,
     seed,
-    clients: threads,
+    clients: options.processes ?? threads,
+    usesProcesses: options.processes !== undefined,
     inFlight: inFlightOf(options, target),
     arrivals: arrivals === undefined ? undefined : checkArrivals(arrivals),
     latenciesFrom: options.latenciesFrom ?? 'due',

@@ -3,15 +3,16 @@
 //
 // Invariant: the ledger learns of every read and write before it is sent, and again when it has completed.
 
+import { sleep } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
 import { describe } from '../../client/arguments/keys.js'
 import type { Receiver } from '../../redis-client/pipe.js'
-import { now, setTimeout } from '../../runtime/threads/clock.js'
+import { now, setTimeout, threadClock } from '../../runtime/threads/clock.js'
 import { type Ledger, Ticket } from './ledger/ledger.js'
 import type { WriteSample } from './ledger/write-sample.js'
 import type { OutageMeter } from './outages.js'
 import { countLookup, countRecord, countReply, newPayload, resetPayload } from './payload.js'
-import { type Connection, type Found, failureOf, type Scanned } from './targets/connection.js'
+import { type Connection, type Found, failureOf, type Loaded, type Scanned } from './targets/connection.js'
 import { asWorkloadError, Command, type Operation, workloadError } from './workload.js'
 
 /** The parts that all slots of a client share. */
@@ -28,7 +29,11 @@ export interface Session {
 export interface SlotOwner {
   succeeded(slot: Slot): void
   failed(slot: Slot, error: unknown): void
+  /** Called at the start of each fetch from the simulated origin. */
+  loading?(): void
 }
+
+const miss: Found = { values: [] }
 
 /** Performs one operation outside the measured loop. */
 export function performOnce(session: Session, operation: Operation): Promise<Slot> {
@@ -49,8 +54,10 @@ export class Slot implements Receiver<unknown> {
   found: Found | undefined
   readonly payload = newPayload()
   private readonly ticket = new Ticket()
-  private request: 'read' | 'write' | 'other' = 'other'
+  private request: 'read' | 'read-through' | 'write' | 'other' = 'other'
   private key = ''
+  /** The value of this slot's latest load in a read-through. */
+  private loaded: Buffer | undefined
 
   constructor(
     private readonly session: Session,
@@ -92,7 +99,8 @@ export class Slot implements Receiver<unknown> {
         this.fetchFromOrigin(operation, found)
         return
       }
-    } else if (request === 'write') {
+    } else if (request === 'read-through') this.endReadThrough(result as Loaded)
+    else if (request === 'write') {
       ledger?.endWrite(ticket, 'acknowledged', this.ended)
       sample?.add({ key, operation, began: this.began })
     } else countReply(this.payload, result)
@@ -103,7 +111,7 @@ export class Slot implements Receiver<unknown> {
     const { ledger, meter } = this.session
     meter.failed++
     this.ended = now()
-    if (this.request === 'read') ledger?.cancelRead(this.ticket)
+    if (this.request === 'read' || this.request === 'read-through') ledger?.cancelRead(this.ticket)
     if (this.request === 'write') ledger?.endWrite(this.ticket, failureOf(error).outcome, this.ended)
     this.owner.failed(this, error)
   }
@@ -131,9 +139,37 @@ export class Slot implements Receiver<unknown> {
       connection.delete(key, this)
     } else {
       ledger?.startRead(this.ticket, key, this.began)
-      this.request = 'read'
-      connection.get(key, this)
+      if (operation.type === 'fill' && connection.getOrLoad !== undefined) {
+        this.request = 'read-through'
+        this.loaded = undefined
+        connection.getOrLoad(key, operation.ttl, () => this.load(operation), this)
+      } else {
+        this.request = 'read'
+        connection.get(key, this)
+      }
     }
+  }
+
+  /** A cache may refresh a value in the background, when this slot already performs another operation. */
+  private async load(operation: Fill): Promise<Uint8Array> {
+    const { key, value, originMs } = operation
+    const loaded = Buffer.from(this.session.ledger?.startLoad(key, value, now()) ?? value)
+    if (this.operation === operation) this.loaded = loaded
+    this.owner.loading?.()
+    await sleep(threadClock, originMs)
+    return loaded
+  }
+
+  private endReadThrough(result: Loaded): void {
+    const { ticket, payload, loaded } = this
+    const { ledger } = this.session
+    this.found = result.isHit ? result : miss
+    countRecord(payload, this.found.values)
+    countLookup(payload)
+    payload.bytesWritten = loaded?.length ?? 0
+    // The result of the call's own loader does not confirm that the cache stores anything.
+    if (!result.isHit && loaded?.equals(result.values[0] as Uint8Array)) ledger?.cancelRead(ticket)
+    else ledger?.endRead(ticket, this.key, result.values, this.ended)
   }
 
   private put(value: Uint8Array, ttl: Millis | undefined, context: string | undefined): void {
@@ -146,6 +182,7 @@ export class Slot implements Receiver<unknown> {
   }
 
   private fetchFromOrigin(operation: Fill, found: Found): void {
+    this.owner.loading?.()
     setTimeout(() => this.writeAfterRead(operation, found), operation.originMs)
   }
 

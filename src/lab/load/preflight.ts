@@ -15,6 +15,7 @@ export function refuseUnfitRun(
   { sla, client, target }: RunSettings,
   prepared: readonly Prepared[],
   servers: readonly ServerReport[],
+  isCache: boolean,
 ): void {
   const types = [...new Set(prepared.flatMap((each) => each.types ?? []))]
   for (const { kind, text } of sla) {
@@ -22,6 +23,11 @@ export function refuseUnfitRun(
     const reason = `the workload has no ${kind} operations, only ${types.join(' and ')}`
     throw optionError('sla', `service level ${JSON.stringify(text)}: ${reason}`)
   }
+  if (isCache && types.includes('scan'))
+    throw optionError(
+      'workload',
+      'the workload has scans, but a cache cannot list its keys: choose another workload',
+    )
   for (const { address, deniedCommands } of servers) {
     if (deniedCommands.includes('SCAN') && types.includes('scan'))
       throw optionError('workload', `the workload has scans, but ${address} does not allow SCAN`)

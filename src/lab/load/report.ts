@@ -113,6 +113,8 @@ export interface ProcessorTime {
   readonly clients: number | undefined
   /** The CPU time in all threads of this process, including the nodes of an in-process cluster. */
   readonly process: number
+  /** The CPU time in a Redis server or in the holder process of `cache:`, if it is known. */
+  readonly server?: number | undefined
 }
 
 /** Whether a target logs its writes to disk, and whether an acknowledgement waits for the fsync. */
@@ -170,6 +172,8 @@ export interface LoadReport {
   readonly note: string | undefined
   readonly seed: number
   readonly threads: number
+  /** The number of client processes, each with one of the `threads`. Undefined if the run started none. */
+  readonly processes: number | undefined
   readonly inFlight: number
   /** The connections from each thread to each server. Undefined for a target without connections. */
   readonly connections: number | undefined
@@ -233,6 +237,10 @@ export interface LoadReport {
   readonly queued: number
   /** The fraction of reads that found a value. Undefined unless the workload is a cache. */
   readonly hitRatio: number | undefined
+  /** The number of loads that reached the simulated origin. Undefined unless the workload has fills. */
+  readonly originLoads: number | undefined
+  /** The memory budget of the target `cache:` in bytes, and the number of entries that it evicted. */
+  readonly cache: { readonly memory: number; readonly evictions: number } | undefined
   /** The number of reads that found no version, one, two, or more. */
   readonly versions: Versions
   /** The number of results that failed the workload's check. `wrongExamples` has the first few reasons. */

@@ -11,17 +11,17 @@
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import { clearInterval, now, setInterval } from '../../runtime/threads/clock.js'
-import { allOrStop, Client, type ClientControl, type Prepared } from './client.js'
-import { startClientThreads } from './client-pool.js'
-import { type ClientSettings, warmUpPart } from './client-settings.js'
+import { allOrStop, type ClientControl, type Prepared } from './client.js'
+import { warmUpPart } from './client-settings.js'
 import { persistenceOf } from './comparison.js'
 import { withLimitRemedy } from './connection-limit.js'
+import { TargetCpuMeter } from './cpu-time.js'
 import { EventTimers } from './event-timers.js'
 import type { HistogramLog } from './histogram-log.js'
 import { checkKeptKeys } from './kept-keys.js'
 import type { Findings } from './ledger/check.js'
 import { combineFindings } from './ledger/check-all.js'
-import { createLedgerMemory, type LedgerMemory } from './ledger/key-table.js'
+import { newHistogram } from './measured.js'
 import { type Metronome, startMetronome } from './metronome.js'
 import { optionError } from './option-error.js'
 import { checkLoadOptions, type LoadOptions, type RunSettings } from './options.js'
@@ -29,6 +29,7 @@ import { withOutage } from './outages.js'
 import { refuseUnfitRun, warningsBeforeRun } from './preflight.js'
 import type { Check, EventReport, LoadReport, Outages } from './report.js'
 import type { ServiceLevel, ServiceLevelResult } from './service-level.js'
+import { startClients } from './start-clients.js'
 import { Steps } from './steps.js'
 import { StealMeter } from './stolen-time.js'
 import type { Observations, Target } from './targets/connection.js'
@@ -37,7 +38,7 @@ import { Totals } from './totals.js'
 import { judgeRun } from './verdict.js'
 import { wallOffset } from './wall-offset.js'
 import { needsMoreWarmUp, warmUpRoundSeconds, warmUpWarnings } from './warm-up.js'
-import { findWorkload, makeWorkload } from './workload-source.js'
+import { findWorkload } from './workload-source.js'
 
 /** A part starts after this delay, so that all clients can start at the same moment. */
 const leadMs: Millis = 20
@@ -49,6 +50,7 @@ export class LoadRun {
   private readonly totals: Totals
   private readonly events: EventTimers
   private readonly steal = new StealMeter()
+  private readonly targetCpu: TargetCpuMeter
   private prepared: readonly Prepared[] = []
   private offsetBefore = 0
   private defaultWarmUpSeconds = 0
@@ -75,9 +77,15 @@ export class LoadRun {
     this.clients = clients
     this.endClients = end
     this.events = new EventTimers(settings.events, target)
+    this.targetCpu = new TargetCpuMeter(target)
     this.poller = setInterval(() => target.observe().catch(() => {}), pollMs)
     const { arrivals, durationMs } = settings.client
-    this.totals = new Totals(clients.length, settings.onRow, Steps.of(arrivals, durationMs), log)
+    this.totals = new Totals(
+      clients.length,
+      settings.onRow,
+      Steps.of(arrivals, durationMs, newHistogram),
+      log,
+    )
   }
 
   static async open(options: LoadOptions): Promise<LoadRun> {
@@ -97,7 +105,8 @@ export class LoadRun {
         throw optionError('target', reason)
       }
       await target.checkEvents(settings.events)
-      metronome = settings.client.arrivals && (await startMetronome(settings.client))
+      if (!settings.client.usesProcesses)
+        metronome = settings.client.arrivals && (await startMetronome(settings.client))
       return new LoadRun(settings, target, metronome, log)
     } catch (error) {
       await metronome?.end()
@@ -111,7 +120,7 @@ export class LoadRun {
       throw withLimitRemedy(error, true)
     })
     const { servers = [] } = await this.target.observe()
-    refuseUnfitRun(this.settings, this.prepared, servers)
+    refuseUnfitRun(this.settings, this.prepared, servers, this.target.address?.type === 'cache')
   }
 
   /** `awaitsSteadyRate` extends the default warm-up from one second until the throughput is steady. */
@@ -174,11 +183,12 @@ export class LoadRun {
     this.totals.begin(part)
     this.metronome?.start(part)
     this.events.start(startAt)
-    if (warmUpMs === 0) this.steal.start()
+    const meters = [this.steal, this.targetCpu]
+    if (warmUpMs === 0) for (const meter of meters) meter.start()
     try {
       const results = await this.onAllClients(async (client) => {
         const result = await client.run(part, async (second, ms, measured) => {
-          if (second === -1) this.steal.start()
+          if (second === -1) for (const meter of meters) meter.start()
           this.totals.add(second, ms, measured)
         })
         this.totals.addResult(result)
@@ -194,7 +204,7 @@ export class LoadRun {
       this.isComplete = isLast && !this.isEnded
       this.isEnded ||= isLast
     } finally {
-      this.steal.stop()
+      for (const meter of meters) meter.stop()
       this.totals.closeAll()
       await this.events.stop()
     }
@@ -253,6 +263,7 @@ export class LoadRun {
     const isCache = prepared.isCache || measured.latencies.fill !== undefined
     const { seed, clients, inFlight, arrivals, keys } = client
     const { servers = [] } = observed
+    const { address } = this.target
     const report = {
       target: this.target.name,
       targetDescription: this.target.description,
@@ -263,6 +274,7 @@ export class LoadRun {
       note: prepared.note,
       seed,
       threads: clients,
+      processes: client.usesProcesses ? clients : undefined,
       inFlight,
       ...this.settings.target,
       keysKept: client.keep,
@@ -275,6 +287,9 @@ export class LoadRun {
       bucket: prepared.properties,
       persistence: prepared.stores ? persistenceOf({ bucket: prepared.properties, servers }) : undefined,
       ...measured,
+      processor: { ...measured.processor, server: await this.targetCpu.microsPer(measured.operations) },
+      cache:
+        address?.type === 'cache' ? { memory: address.budget, evictions: observed.evictions } : undefined,
       sla: measured.sla.map((result, at) => this.qualify(result, sla[at] as ServiceLevel, measured.seconds)),
       stolenShare: this.steal.share,
       hitRatio: isCache && hits + none > 0 ? hits / (hits + none) : undefined,
@@ -395,38 +410,4 @@ export class LoadRun {
       await connection.close()
     }
   }
-}
-
-/** A later run may verify kept values, so they are marked even without verification, but not tracked. */
-function ledgerMemoryFor({ isVerified, keep, keys }: ClientSettings): LedgerMemory | undefined {
-  if (isVerified) return createLedgerMemory(keys)
-  return keep ? { ...createLedgerMemory(1, 1), share: 0 } : undefined
-}
-
-function startClients(
-  { client: settings, workload }: RunSettings,
-  target: Target,
-  metronome: Metronome | undefined,
-): { clients: readonly ClientControl[]; end(): Promise<void> } {
-  const ports = metronome?.ports ?? []
-  const memory = ledgerMemoryFor(settings)
-  if (typeof workload === 'string' && target.address !== undefined) {
-    return startClientThreads(settings, workload, target.address, memory, ports)
-  }
-  if (settings.clients > 1) {
-    const reason =
-      typeof workload === 'string'
-        ? 'only the thread that opened a cluster can share it with client threads'
-        : 'a workload object runs in the calling thread: give the path of its module to use more threads'
-    throw optionError('threads', `threads must be 1: ${reason}`)
-  }
-  const client = new Client({
-    client: 0,
-    settings,
-    memory,
-    makeWorkload: (made) => makeWorkload(workload, settings.templates, made),
-    connect: (bucket) => target.connect(bucket),
-  })
-  ports[0]?.on('message', (sentAt: Millis) => client.tick(sentAt))
-  return { clients: [client], end: async () => ports[0]?.close() }
 }

@@ -4,33 +4,40 @@
 import type { RecordableHistogram } from 'node:perf_hooks'
 import type { Millis } from '../../base/units.js'
 import type { Arrivals } from './arrivals.js'
-import { latenciesOf, newHistogram } from './measured.js'
+import { addSamples, latenciesOf, type Samples } from './measured.js'
 import type { Row, Step } from './report.js'
 
 /** The measurements of one step, which can be sent between threads. */
-export interface StepCounts {
-  readonly latencies: RecordableHistogram
+export interface StepCounts<H extends Samples = Samples> {
+  readonly latencies: H
   completed: number
   failed: number
   unsent: number
 }
 
-export class Steps {
-  readonly counts: readonly StepCounts[]
+export class Steps<H extends Samples = RecordableHistogram> {
+  readonly counts: readonly StepCounts<H>[]
   private readonly stepMs: Millis
 
   private constructor(
     private readonly rates: readonly number[],
     durationMs: Millis,
+    newSamples: () => H,
   ) {
     this.stepMs = durationMs / rates.length
-    this.counts = rates.map(() => ({ latencies: newHistogram(), completed: 0, failed: 0, unsent: 0 }))
+    this.counts = rates.map(() => ({ latencies: newSamples(), completed: 0, failed: 0, unsent: 0 }))
   }
 
   /** Returns undefined unless the rate has steps. */
-  static of(arrivals: Arrivals | undefined, durationMs: Millis): Steps | undefined {
+  static of<H extends Samples>(
+    arrivals: Arrivals | undefined,
+    durationMs: Millis,
+    newSamples: () => H,
+  ): Steps<H> | undefined {
     const rate = arrivals?.rate
-    return typeof rate === 'object' && rate.type === 'steps' ? new Steps(rate.rates, durationMs) : undefined
+    return typeof rate === 'object' && rate.type === 'steps'
+      ? new Steps(rate.rates, durationMs, newSamples)
+      : undefined
   }
 
   /** Returns undefined during the warm-up and after the end. */
@@ -38,10 +45,10 @@ export class Steps {
     return elapsedMs < 0 ? undefined : this.counts[Math.floor(elapsedMs / this.stepMs)]
   }
 
-  add(more: readonly StepCounts[]): void {
+  add(this: Steps, more: readonly StepCounts[]): void {
     for (const [at, { latencies, completed, failed, unsent }] of more.entries()) {
-      const sum = this.counts[at] as StepCounts
-      if (latencies.count > 0) sum.latencies.add(latencies)
+      const sum = this.counts[at] as StepCounts<RecordableHistogram>
+      if (latencies.count > 0) addSamples(sum.latencies, latencies)
       sum.completed += completed
       sum.failed += failed
       sum.unsent += unsent
@@ -49,7 +56,7 @@ export class Steps {
   }
 
   /** Omits the steps that a run did not reach. */
-  report(rows: readonly Row[]): Step[] {
+  report(this: Steps, rows: readonly Row[]): Step[] {
     const measuredMs = rows.reduce((sum, { ms }) => sum + ms, 0)
     return this.counts.flatMap(({ latencies, completed, failed, unsent }, at) => {
       const fromMs = at * this.stepMs

@@ -15,6 +15,7 @@ const deletesInFlight = 32
 export class ThrowawayKeys implements Connection {
   readonly guarantees: Guarantees
   readonly stores: boolean
+  readonly getOrLoad: Connection['getOrLoad']
   private readonly names: string[] = []
   private readonly namesByKey = new Map<string, string>()
   /** For each command template, the keys of the commands that were sent with names of their own. */
@@ -24,6 +25,10 @@ export class ThrowawayKeys implements Connection {
   constructor(private readonly connection: Connection) {
     this.guarantees = connection.guarantees
     this.stores = connection.stores
+    this.getOrLoad =
+      connection.getOrLoad &&
+      ((key, ttl, load, receiver) =>
+        connection.getOrLoad?.(this.nameOf(key), ttl, () => load().then(truncated), receiver))
   }
 
   get(key: string, receiver: Receiver<Found>): void {

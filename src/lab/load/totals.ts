@@ -16,6 +16,7 @@ import {
   type Measured,
   newHistogram,
   newMeasured,
+  type Samples,
 } from './measured.js'
 import type { OnRow } from './options.js'
 import type { LoadReport, Row } from './report.js'
@@ -69,7 +70,7 @@ export class Totals {
     this.lastUsage = process.cpuUsage()
   }
 
-  add(second: number, ms: Millis, measured: Measured): void {
+  add(second: number, ms: Millis, measured: Measured<Samples>): void {
     let open = this.open.get(second)
     if (open === undefined) {
       open = { measured: newMeasured(), encoded: [], reports: 0, ms: 0 }
@@ -130,6 +131,7 @@ export class Totals {
       queued: this.queued,
       versions: sum.versions,
       payloads: sum.payloads,
+      originLoads: sum.latencies['fill'] === undefined ? undefined : sum.originLoads,
       wrong: sum.wrong,
       wrongExamples: sum.wrongExamples,
       processor: {

@@ -66,7 +66,10 @@ function failuresOf(report: Evidence): string[] {
     )
   if (check !== undefined && check.lost > 0) {
     const { lost, examples, disappearances, evictions } = check
-    problems.push(`${lost} keys are missing an acknowledged write: ${examples[0]}`)
+    const fault = report.cache
+      ? 'were served with a removed, replaced or corrupt value'
+      : 'are missing an acknowledged write'
+    problems.push(`${lost} keys ${fault}: ${examples[0]}`)
     if (evictions > 0 && disappearances > evictions)
       problems.push(`${disappearances} values disappeared, but the target evicted only ${evictions}`)
     if (check.unverifiable > 0)
@@ -178,7 +181,7 @@ function payloadWarnings({ payloads }: Evidence): string[] {
 function warningsOf(report: Evidence): string[] {
   const { generator, steps = [], queued, inFlight, pipeline, check } = report
   const warnings: string[] = []
-  const remedy = 'add --threads, or give the generator more cores'
+  const remedy = `add ${report.processes ? '--processes' : '--threads'}, or give the generator more cores`
   const saturated = steps.filter(({ busy }) => busy >= busyMax).map(({ rate }) => count(rate))
   if (generator.busy >= busyMax) {
     const share = count(100 * generator.busy)

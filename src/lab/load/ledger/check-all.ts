@@ -19,7 +19,7 @@ const examplesMax = 10
 
 export function combineFindings(
   findings: readonly Findings[],
-  { consistency, keepsSiblings, clockToleranceMs, evicts }: Guarantees,
+  { consistency, keepsSiblings, clockToleranceMs, evicts, allowsMisses }: Guarantees,
   { evictions, wasDegraded, wallShiftMs, records }: Circumstances,
 ): Check {
   const sum = (name: keyof LedgerCounts) => findings.reduce((total, { counts }) => total + counts[name], 0)
@@ -37,7 +37,7 @@ export function combineFindings(
   const outdated = take('older', 'unexpected', 'reappeared')
   const isClockAtFault = clockToleranceMs > 0 && wallShiftMs > wallShiftMsMax
   const reordered = isClockAtFault ? outdated : []
-  const missing = take('missing')
+  const missing = allowsMisses ? [] : take('missing')
   const disappearances = allowsStaleReads ? missing.length : Math.max(missing.length, sum('disappearances'))
   const explained = evicts ? evictions : 0
   const { unexplained, doubtful, evicted } = judgeMissing(

@@ -123,6 +123,18 @@ export class Ledger {
     return marked
   }
 
+  /**
+   * Records the value of a cache's loader, and returns its bytes. The load ends as soon as it starts, so any
+   * later write or delete replaces it. It replaces nothing itself, because the cache need not store it.
+   */
+  startLoad(key: string, value: Uint8Array, time: Millis): Uint8Array {
+    const ticket = new Ticket()
+    const marked = this.startPut(ticket, key, value, undefined, time)
+    ticket.began = 0
+    this.endWrite(ticket, 'acknowledged', time)
+    return marked
+  }
+
   startDelete(ticket: Ticket, key: string, time: Millis): void {
     ticket.record = this.table.find(key)
     ticket.began = time
@@ -264,7 +276,7 @@ export class Ledger {
 
   private checkMiss(ticket: Ticket, key: string, time: Millis): Anomaly | undefined {
     const { record, floor, began } = ticket
-    if (floor === 0) return undefined
+    if (floor === 0 || this.guarantees.allowsMisses) return undefined
     const goneFrom = this.goneFrom(ticket)
     if (goneFrom === deleted) this.counts.confirmed++
     if (goneFrom <= time + expiryToleranceMs) return undefined

@@ -24,6 +24,11 @@ export interface Found {
   readonly context?: string | undefined
 }
 
+/** The result of a read-through. It is a miss if the call has waited for any client's loader. */
+export interface Loaded extends Found {
+  readonly isHit: boolean
+}
+
 /** An entry of a scan. If the target lists only keys, the caller reads the values. */
 export interface Scanned {
   readonly key: string
@@ -42,6 +47,8 @@ export interface Guarantees {
   /** If the target orders writes by timestamps, the earlier of two writes within this time may win. */
   readonly clockToleranceMs: Millis
   readonly evicts: boolean
+  /** Whether the target may drop any value without counting an eviction, so that no miss is a fault. */
+  readonly allowsMisses?: boolean
   /** How long after the run a write may take to become visible, while nodes restart and deliver hints. */
   readonly settleMs: Millis
 }
@@ -67,6 +74,15 @@ export interface Connection {
   get(key: string, receiver: Receiver<Found>): void
   /** Reads from all replicas. The replicas that respond to a plain `get` may not have the last write. */
   getFromAll?(key: string): Promise<Found>
+  /** Reads through a cache that calls `load` itself, possibly after it has responded with a hit. */
+  readonly getOrLoad?:
+    | ((
+        key: string,
+        ttl: Millis | undefined,
+        load: () => Promise<Uint8Array>,
+        receiver: Receiver<Loaded>,
+      ) => void)
+    | undefined
   /** Writes a value. The value is copied before the call returns. */
   put(
     key: string,
@@ -111,7 +127,16 @@ export function failureOf(error: unknown): Failure {
 export type Address =
   | { readonly type: 'cluster'; readonly handle: ClusterHandle; readonly prefix: string }
   | RedisTargetAddress
+  | CacheAddress
   | { readonly type: 'empty' }
+
+export interface CacheAddress {
+  readonly type: 'cache'
+  readonly dir: string
+  readonly options: ClusterOptions
+  /** The cache's memory budget in bytes. */
+  readonly budget: number
+}
 
 export interface RedisTargetAddress {
   readonly type: 'redis'
@@ -150,6 +175,8 @@ export interface Observations {
   readonly evictions: number
   /** Whether a ringspun node was seen to be down or slow, or to hold hints. */
   readonly wasDegraded: boolean
+  /** The CPU time of the target's own processes since they started, or NaN if it is unknown. */
+  readonly cpuMicros?: number
   readonly servers?: readonly ServerReport[]
   /** Undefined for ringspun, whose replicas of a key are evicted at different times. */
   readonly records?: readonly EvictionRecord[] | undefined

@@ -62,7 +62,7 @@ function bucketNameFor(properties: BucketProperties): string {
   return ['load', conflicts, n, r, w, dw, durability, hash].join(':')
 }
 
-function forward<T>(result: Promise<T>, receiver: Receiver<T>): void {
+export function forward<T>(result: Promise<T>, receiver: Receiver<T>): void {
   result.then(
     (value) => receiver.resolve(value),
     (error) => receiver.reject(error),

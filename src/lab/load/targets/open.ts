@@ -21,16 +21,18 @@ export async function openTarget(input: TargetInput, settings: TargetSettings): 
   }
   if (/^((redis|valkey)s?|unix):/.test(input))
     return (await import('./redis/open-redis.js')).openRedis(input, settings)
+  if (/^cache:/.test(input)) return (await import('./open-cache.js')).openCache(input)
   if (input === 'empty:') return (await import('./empty.js')).emptyTarget
   const known =
-    'redis://HOST:PORT, rediss://HOST:PORT, unix:///PATH, cluster: (a new cluster in this process) and empty: (responds immediately)'
+    'redis://HOST:PORT, rediss://HOST:PORT, unix:///PATH, cluster: (a new cluster in this process), cache: (a new shared cache) and empty: (responds immediately)'
   const reason = `there is no target ${JSON.stringify(withoutCredentials(input))}; targets are ${known}`
   throw optionError('target', reason)
 }
 
-/** Connects to a target from a client thread. */
+/** Connects to a target from a client thread or process. */
 export async function connectTo(address: Address, bucket: Partial<BucketProperties>): Promise<Connection> {
   if (address.type === 'empty') return (await import('./empty.js')).connectToEmpty()
+  if (address.type === 'cache') return (await import('./open-cache.js')).connectToCache(address)
   if (address.type === 'redis') {
     return (await import('./redis/redis.js')).connectToRedis(address, bucket)
   }

@@ -4,6 +4,7 @@
 import { limits } from '../../../base/limits.js'
 import { seededRandom } from '../../../base/random.js'
 import { type Draw, discrete, extremeValueAt, pareto, popularityDraw } from '../draws.js'
+import { optionError } from '../option-error.js'
 import { formatOf, formatParameters } from '../trace/parameters.js'
 import type { TraceRequest } from '../trace/requests.js'
 import { loadTrace, type Trace } from '../trace/trace.js'
@@ -14,7 +15,8 @@ import { decimal, integer, text, type ValuesOf, workloadKind } from './parameter
 import { Values } from './values.js'
 
 const parameters = {
-  reads: readShare(1, 'share of lookups, if there is no trace; the others are puts'),
+  reads: readShare(1, 'share of lookups, if there is no trace; the others are writes'),
+  deletes: decimal(0, 0, 1, 'share of those writes that delete their key instead of putting a value'),
   origin: decimal(20, 0, 60_000, 'latency of the origin, in milliseconds'),
   ttl: integer(0, 0, limits.reapAfterMsMax, 'milliseconds after which a value expires; 0: never'),
   size: sizes('1000', 'value size in bytes, unless the trace specifies it'),
@@ -30,14 +32,21 @@ export const cache = workloadKind(
   'cache',
   'a cache that fetches misses from a slow origin; keys come from a distribution or a trace file',
   parameters,
-  (run, values) => (values.trace === '' ? formulaCache(run, values) : traceCache(run, values)),
+  (run, values) => {
+    if (values.deletes > 0 && (values.reads === 1 || values.trace !== ''))
+      throw optionError(
+        'deletes',
+        'deletes is a share of the generated writes: set reads below 1, and use no trace',
+      )
+    return values.trace === '' ? formulaCache(run, values) : traceCache(run, values)
+  },
 )
 
 const bucket = { conflicts: 'last-write-wins', durability: 'memory' } as const
 
 function formulaCache(run: WorkloadSettings, parameters: CacheParameters): Workload {
   const { random, keys } = run
-  const { origin: originMs, reads, ttl, size, exponent } = parameters
+  const { origin: originMs, reads, deletes, ttl, size, exponent } = parameters
   const nextValue = valueDraw(random, size)
   const nameOf = keyNames('page', keys)
   const page = popularityDraw(parameters.keys, random, keys, exponent, run)
@@ -46,11 +55,13 @@ function formulaCache(run: WorkloadSettings, parameters: CacheParameters): Workl
     marks: true,
     isCache: true,
     bucket,
-    operationTypes: typesOf({ fill: reads, put: 1 - reads }),
-    draw: () =>
-      reads < 1 && random() >= reads
-        ? { type: 'put', key: nameOf(page()), value: nextValue(), ...expiry }
-        : { type: 'fill', key: nameOf(page()), value: nextValue(), originMs, ...expiry },
+    operationTypes: typesOf({ fill: reads, put: (1 - reads) * (1 - deletes), delete: (1 - reads) * deletes }),
+    draw() {
+      if (reads === 1 || random() < reads)
+        return { type: 'fill', key: nameOf(page()), value: nextValue(), originMs, ...expiry }
+      if (deletes > 0 && random() < deletes) return { type: 'delete', key: nameOf(page()) }
+      return { type: 'put', key: nameOf(page()), value: nextValue(), ...expiry }
+    },
   }
 }
 

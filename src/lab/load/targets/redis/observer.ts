@@ -96,6 +96,7 @@ export class RedisObserver {
       evictions: servers.reduce((sum, { evictions = 0 }) => sum + evictions, 0),
       wasDegraded: this.watched.some(({ history }) => history.wasDegraded),
       servers,
+      cpuMicros: this.watched.reduce((sum, { history }) => sum + history.cpuMicros(polledAt), 0),
       records: servers[0]?.product === 'ringspun' ? undefined : records,
     }
   }

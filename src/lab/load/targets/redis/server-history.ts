@@ -36,6 +36,7 @@ function parseInfo(text: string) {
     },
     // The replicas of a ringspun key are evicted independently, so each one counts.
     evicted: number(product === 'ringspun' ? 'evictions' : 'evicted_keys'),
+    cpuMicros: 1e6 * (Number(fields.get('used_cpu_user')) + Number(fields.get('used_cpu_sys'))),
     commands: number('total_commands_processed') ?? 0,
     flushes: sum(/^cmdstat_(?:flushall|flushdb|swapdb):calls=(\d+)/gm),
     askings: sum(/^cmdstat_(?:restore-)?asking:calls=(\d+)/gm),
@@ -84,6 +85,12 @@ export class ServerHistory {
   get report(): Omit<ServerReport, 'deniedCommands' | 'appendFsync'> {
     const evictions = this.last?.evicted === undefined ? undefined : this.counts.evictions
     return { address: this.address, ...(this.first ?? parseInfo('')).description, ...this.counts, evictions }
+  }
+
+  /** Returns NaN if the server has missed the poll that started at `polledAt`, or has restarted. */
+  cpuMicros(polledAt: Millis): number {
+    const { last, askedAt, counts } = this
+    return last === undefined || askedAt < polledAt || counts.restarts > 0 ? Number.NaN : last.cpuMicros
   }
 
   /** `polledAt` is the start of the latest poll, which this server may have missed. */

@@ -1,0 +1,29 @@
+// Lets Comlink call between a client process and its parent. A process has only one IPC channel and cannot
+// transfer ports, so each message carries the name of its conversation.
+
+import type { EventEmitter } from 'node:events'
+import type { Endpoint } from 'comlink'
+import '../../runtime/threads/control.js'
+
+interface Envelope {
+  readonly name: 'control' | 'seconds'
+  readonly data: unknown
+}
+
+interface Peer extends Pick<EventEmitter, 'on'> {
+  send?(message: Envelope, sent: () => void): unknown
+}
+
+export function processEndpoint(peer: Peer, name: Envelope['name']): Endpoint {
+  const listeners = new Set<unknown>()
+  peer.on('message', (message: Envelope) => {
+    if (message.name === name)
+      for (const listener of listeners) (listener as (event: Envelope) => void)(message)
+  })
+  return {
+    // Sending fails only if the peer has exited, which both sides notice by themselves.
+    postMessage: (data) => peer.send?.({ name, data }, () => {}),
+    addEventListener: (_, listener) => listeners.add(listener),
+    removeEventListener: (_, listener) => listeners.delete(listener),
+  }
+}
