@@ -7,13 +7,14 @@
 // node must start a new term, even if the ownership word still names it: it may have lost writes that its
 // previous incarnation decided.
 
-import type { Millis } from '../../base/units.js'
+import type { Millis, NodeId } from '../../base/units.js'
 import type { Address } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { Put } from '../../core/protocol/write.js'
 import { latestOf } from '../../core/versions/merge.js'
 import type { StoredObject, Timestamp } from '../../core/versions/object.js'
 import { nextTimestamp } from '../../core/versions/timestamp.js'
+import { isHealthy } from '../active-preference.js'
 import type { VnodeTurn } from '../actor.js'
 import { type DeciderWord, deciderWord, nodeIn, noneYet, timestampIn } from '../deciders.js'
 import type { PendingPut } from './pending.js'
@@ -33,7 +34,7 @@ export function decides(
   turn: VnodeTurn,
 ): boolean {
   const word = turn.deciders.read(state.self.partition)
-  if (!isPrimary) leaveWhenIdle(state, turn)
+  if (!isPrimary) leaveWhenIdle(state, message, turn)
   else if (!isOwnWord(state, word)) takeWord(state, message, word, turn)
   else if (isReadInTerm(state, message) && hasCurrentQuorums(message, turn)) return true
   refuseAsNonDecider(envelope, turn)
@@ -156,11 +157,16 @@ export function notePutEnded(state: VnodeState, put: PendingPut, isKept: boolean
 }
 
 /**
- * Ends the term of a node that is no longer a primary, once none of its decided puts is pending or a short
- * grace period has passed.
+ * Ends the term of a node that is not a primary of the put's key, once none of its decided puts is pending or
+ * a short grace period has passed.
  */
-function leaveWhenIdle(state: VnodeState, turn: VnodeTurn): void {
-  if (mayLeave(state, turn)) releaseWord(state, turn)
+function leaveWhenIdle(state: VnodeState, { n }: Put, turn: VnodeTurn): void {
+  if (!mayLeave(state, turn)) return
+  const { ring, preference } = state
+  if (ring === undefined || ring.change !== undefined) return releaseWord(state, turn)
+  // This node may still be a primary in buckets with a greater n. Their next put would take a free word back,
+  // and the two puts could end each other's terms until their deadlines.
+  releaseWord(state, turn, preference.slice(0, n).find((node) => isHealthy(state, node)) ?? preference[0])
 }
 
 /**
@@ -179,11 +185,14 @@ function hasOpenDecisions({ pending }: VnodeState): boolean {
   return false
 }
 
-/** Releases the ownership word. Call it before deleting the node's copies, which the node needs to decide. */
-export function releaseWord({ self, term }: VnodeState, turn: VnodeTurn): void {
+/**
+ * Releases the ownership word. Call it before deleting the node's copies, which the node needs to decide. If
+ * the word names a `successor`, all gateways ask that node to start the next term.
+ */
+export function releaseWord({ self, term }: VnodeState, turn: VnodeTurn, successor: NodeId = 0): void {
   const word = turn.deciders.read(self.partition)
-  if (nodeIn(word) === self.node)
-    turn.deciders.replace(self.partition, word, deciderWord(timestampIn(word), 0))
+  const stamp = timestampIn(word) + (successor === 0 ? 0 : 1)
+  if (nodeIn(word) === self.node) turn.deciders.replace(self.partition, word, deciderWord(stamp, successor))
   term.word = undefined
   term.leavesSince = 0
 }
