@@ -208,6 +208,16 @@ function openWriter(cluster, tell, random) {
   return {
     setAll: () => setAll(all),
     forget,
+    /**
+     * Writes by message leave no record in the cache front, so only the reader's other checks notice them.
+     */
+    useMessages(isOn) {
+      cluster.core.current.caches.holdsWrites = () => isOn
+    },
+    drain() {
+      cache.stats()
+      return pause(1)
+    },
     /** Returns the keys that this thread can read. */
     find: () => all.filter((key) => partOf(key).peek(names[key]) !== undefined),
     change() {
@@ -227,6 +237,9 @@ function openWriter(cluster, tell, random) {
  * nodes, which hold the old value.
  */
 async function findCutOff(cluster, writer) {
+  writer.useMessages(true)
+  await writer.setAll()
+  await pause(20)
   for (let read = 0; read < 3; read++) writer.find()
   for (const { node } of cluster.status().nodes) cluster.faults.isolate(node)
   const found = writer.find()
@@ -256,6 +269,9 @@ async function huntInThreads(random) {
   const messages = on(looker, 'message')
   await messages.next()
   const joinNode = async () => {
+    writer.useMessages(true)
+    await writer.setAll()
+    await pause(20)
     cluster.admin.plan({ join: 1 })
     await cluster.admin.commit()
     while (cluster.admin.transfers().isChanging) await pause(5)
@@ -307,7 +323,9 @@ async function huntInProcesses(random) {
 async function change(writer, troubles, isOver = () => false) {
   const every = Math.ceil(steps / (troubles.length + 1))
   for (let step = 1; step <= steps && !isOver(); step++) {
+    writer.useMessages(step % 160 >= 80)
     await writer.change()
+    if (step % 4 === 0) await writer.drain()
     if (step % every === 0) await troubles.shift()?.()
   }
 }
