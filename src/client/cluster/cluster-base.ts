@@ -89,7 +89,7 @@ export abstract class ClusterBase implements AttachedCluster {
     return pace.follow(this.locks.run(name, work, options))
   }
 
-  /** Returns the number of nodes with which the cluster was created, which an application may keep passing. */
+  /** Returns the initial number of nodes, which an application may keep passing. */
   nodesAtFirst(): number {
     const { nodes, nodesAtFirst = nodes } = this.catalog.settings
     return nodesAtFirst
