@@ -327,7 +327,8 @@ export class AttachedThreads {
     const { core, machine } = this.options
     const leases = core.current.caches.leases as Leases
     machine.status.fence(thread, client.generation)
-    machine.status.setCounter(thread, 'requestsWaiting', 0)
+    for (const gauge of ['requestsWaiting', 'windowLimit', 'stalledLanes'] as const)
+      machine.status.setCounter(thread, gauge, 0)
     leases.releaseAllOf(thread, client.generation)
     core.current.caches.options.releaseAllOf(thread)
     this.options.housekeeping.detach(thread, isCutOff)
