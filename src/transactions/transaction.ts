@@ -286,7 +286,8 @@ export class Transaction {
     const hasExpired = (object: StoredObject | undefined) =>
       isLive(valueIn(object), readAt) && !isLive(valueIn(object), ports.wall())
     if (this.isAnyCleared(keys) || versions.some(hasExpired)) return false
-    return attempt.commit(writes, () => !this.isOver())
+    // After a pause, the call may have time left although this attempt has none.
+    return attempt.commit(writes, () => !this.isOver() && ports.now() < attempt.deadline)
   }
 
   private isAnyCleared(keys: readonly Key[]): boolean {
