@@ -89,3 +89,20 @@ test.each(['siblings', 'last-write-wins'])(
     expect([deleteAtHangingNode(), deleteAtHangingNode()]).toEqual([true, false])
   },
 )
+
+test.each([
+  [350, 350, 350],
+  [700, 320, 500],
+  [320, 700, 700],
+  [0, 700, 350],
+])('a lone direct delete reports the value although nodes pause for %i, %i and %i ms', (...pausesMs) => {
+  const world = start(1)
+  const options = { conflicts: 'last-write-wins', dw: 1 }
+  const stored = Array.from({ length: keys }, (_, at) => at % 3 !== 0)
+  for (const [at, isStored] of stored.entries()) if (isStored) mustPut(world, `key-${at}`, 'v', options)
+  for (const [at, ms] of pausesMs.entries()) world.pause(at + 1, ms)
+  const deletes = stored.map((_, at) => world.client.put(`key-${at}`, '', { ...options, change: 'delete' }))
+  world.pass(1_000)
+  expect(deletes.map(({ response }) => response.existed)).toEqual(stored)
+  expect(world.dispatcher.gateway.pending.size).toBe(0)
+})

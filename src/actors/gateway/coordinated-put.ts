@@ -170,9 +170,9 @@ function needsEveryPrimary(state: GatewayState, list: readonly NodeId[], { n, pw
 function refuseUnavailable(state: GatewayState, put: CoordinatedPut, turn: GatewayTurn): void {
   const { n, w, hash } = put.envelope.message
   const { ring } = state
-  if (ring === undefined) return refuse(put, 'unavailable', {}, turn)
+  if (ring === undefined) return refuse(state, put, 'unavailable', {}, turn)
   const full = fullAmong(state, preferenceList(ring, partitionOf(ring, hash)).slice(0, n))
-  refuse(put, 'unavailable', { needed: w, reached: 0, of: n, ...full }, turn)
+  refuse(state, put, 'unavailable', { needed: w, reached: 0, of: n, ...full }, turn)
 }
 
 /** Sends the put to a coordinator. */
@@ -271,7 +271,7 @@ export const attemptKind: RequestKind<PendingAttempt> = {
     if (!put.tried.includes(coordinator)) put.tried.push(coordinator)
     if (put.requests.length > 0) return
     const next = mayTryAgain(put) ? nextCoordinator(state, put) : undefined
-    if (next === undefined) fail(pending, 'coordinator-lost', { coordinator }, turn)
+    if (next === undefined) refuse(state, put, 'coordinator-lost', { coordinator }, turn)
     else attempt(state, put, next, turn)
   },
 
@@ -292,8 +292,9 @@ function closeAttempt(state: GatewayState, request: RequestId, { requests }: Coo
 }
 
 /** Closes all attempts of a finished put, so that later responses from its coordinators are ignored. */
-function closeAttempts(state: GatewayState, { requests }: CoordinatedPut): void {
+function closeAttempts(state: GatewayState, { requests, direct }: CoordinatedPut): void {
   for (const request of requests) state.pending.delete(request)
+  if (direct !== undefined) state.pending.delete(direct.request)
   requests.length = 0
 }
 
@@ -316,7 +317,7 @@ export function putResponse(
   state.lastStamp = Math.max(state.lastStamp, message.context.stamp)
   noteUnseen(state, put.envelope.message, envelope.from.node, turn)
   // The coordinator's `existed` ignores a version that this same put stored earlier.
-  const existed = message.existed || put.direct?.existed === true
+  const existed = message.existed || put.direct?.put.existed === true
   const context = withAttempts(message.context, put, turn)
   const isUnchanged = existed === message.existed && context === message.context
   turn.send(
@@ -372,7 +373,7 @@ export function putFailed(
   const mayAskNext = !isDecided(put.envelope.message) && put.tried.length < coordinatorsMax
   const isLastOverloaded = message.code === 'overloaded' && nextCoordinator(state, put) === undefined
   if (mayAskNext && isLocalFailure(message) && !isLastOverloaded) tryNext(state, put, turn)
-  else refuse(put, message.code, message.details, turn)
+  else refuse(state, put, message.code, message.details, turn)
 }
 
 /** Whether the put has had no effect and has time left, but its read grew too old during a stall. */
@@ -398,7 +399,14 @@ function isLocalFailure({ code, isUnseen }: PutFailed): boolean {
   return isUnseen || code === 'unreadable' || code === 'overloaded'
 }
 
-function refuse(put: CoordinatedPut, code: ErrorCode, details: ErrorDetails, turn: GatewayTurn): void {
+function refuse(
+  state: GatewayState,
+  put: CoordinatedPut,
+  code: ErrorCode,
+  details: ErrorDetails,
+  turn: GatewayTurn,
+): void {
+  closeAttempts(state, put)
   const isWrong = put.mayBeStored && errorTable[code].outcome === 'refused'
   const indeterminate = code === 'expired' ? 'deadline' : 'quorum-lost'
   fail(put, isWrong ? indeterminate : code, details, turn)
