@@ -61,7 +61,7 @@ test('a burst gets through although the thread is then blocked for a second at a
   const { state, window, calls, answer } = start()
   const requests = calls(4_000, elastic)
   answer((_, at) => at === 0)
-  for (let round = 0; round < 6; round++) {
+  while (state.inFlight.length > 0) {
     state.now += 1_000
     window.tick()
     answer()

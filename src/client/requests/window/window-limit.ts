@@ -11,7 +11,8 @@ import type { Place } from './lane.js'
 import { tickMs } from './pause-clock.js'
 
 export const windowMin = 64
-export const windowInitial = 256
+/** With the exempt requests, cold nodes get 256 at first. More could delay their responses to probes. */
+export const windowInitial = 192
 export const windowMax = 4_096
 /** How long requests may queue at the nodes. A shorter queue would make their batches smaller. */
 const queueMs: Millis = 200
