@@ -169,6 +169,8 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
   ],
   'docs/guides/cache.md': [
     ['hashed to # slots', tagSlots],
+    ['That buffer adds up to #', limits.frontLogs * limits.frontLogBytesMax],
+    ['if an entry exceeds #', limits.frontLogBytesMax],
     ['| `ttl` | #', cache.ttl],
     ['| `jitter` | #', cache.jitter],
     ['| `timeout` | #', cache.timeout],

@@ -2,6 +2,7 @@
 // that has returned. It never waits for a node.
 //
 // Invariant: the result is within the cache's budget, as it will be once the node has stored the records.
+// The entries that exceed the budget count as evicted.
 
 import type { NodeId } from '../../base/units.js'
 import { KeyWords } from '../../core/ring/key-words.js'
@@ -39,13 +40,14 @@ export function useWithPending(slots: FrontSlots, cache: CacheOnNode): PoolUse |
     const growth = growthOf(slots, occupied, cache)
     const after: PoolUse = poolUse(buffer, bucket) ?? use
     records += growth.records
-    const isSteady = after.objects === use.objects && after.bytes === use.bytes
-    // A cache that is evicting is full, whatever is pending.
-    if (isSteady || after.evictions !== use.evictions || tries === triesMax || records > recordsMax) {
+    const isSteady =
+      after.objects === use.objects && after.bytes === use.bytes && after.evictions === use.evictions
+    if (isSteady || tries === triesMax || records > recordsMax) {
       if (growth.records === 0) return after
       const [objects, bytes] = [use.objects + growth.objects, use.bytes + growth.bytes]
       const share = Math.min(1, poolLimit(buffer, bucket) / Math.max(1, bytes, objects * entryUnitsMin * 8))
-      return { ...use, objects: Math.floor(objects * share), bytes: Math.floor(bytes * share) }
+      const kept = Math.floor(objects * share)
+      return { objects: kept, bytes: Math.floor(bytes * share), evictions: use.evictions + objects - kept }
     }
     use = after
   }

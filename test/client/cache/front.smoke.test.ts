@@ -40,7 +40,9 @@ test('statistics and listings include the writes that no node has stored yet', a
   for (const key of keys.slice(10)) void cache.delete(key)
   expect(await bucket.count()).toBe(10)
   for (const key of keys) void cache.set(key, 'x'.repeat(5_000))
-  expect(cache.stats().bytes).toBeLessThanOrEqual(MiB)
+  const { entries = 0, bytes, evictions = 0 } = cache.stats()
+  expect(bytes).toBeLessThanOrEqual(MiB)
+  expect(entries + evictions).toBe(keys.length)
 })
 
 test('a decoded value is not served once its key has a newer record', async () => {
