@@ -11,8 +11,10 @@ for (let i = 0; i < entries; ) {
   const sets = []
   for (let j = 0; j < 500; j++, i++) sets.push(cache.set(`article ${i}`, `text ${i} `.padEnd(100, 'x')))
   await Promise.all(sets)
-  if (i === entries * 0.4 || i === entries)
-    seen.push({ resident: process.memoryUsage().rss, ...cache.stats() })
+  if (i !== entries * 0.4 && i !== entries) continue
+  // The statistics are an estimate while the nodes drain a long backlog. A listing waits for that drain.
+  await cluster.storedBucket('@cache:articles', {}).count({ timeout: 60_000 })
+  seen.push({ resident: process.memoryUsage().rss, ...cache.stats() })
 }
 await cluster.close()
 process.stdout.write(JSON.stringify(seen))
