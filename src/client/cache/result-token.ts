@@ -10,7 +10,7 @@ import { codeAt } from '../../base/strings.js'
 import { markerSlot } from '../../runtime/shared/invalidations.js'
 import type { KeyInput } from '../api/api.js'
 import { keyText } from '../arguments/keys.js'
-import type { LoadContext } from './outcome.js'
+import type { Entries } from './entries.js'
 import type { TierLink } from './tier-link.js'
 
 export const tokenBytes = 12
@@ -45,7 +45,7 @@ export class ResultToken {
   }
 
   /** Whether this host has deleted or replaced the token. A new token's own write may still be in flight. */
-  async isSuperseded<T>({ entries }: LoadContext<T>): Promise<boolean> {
+  async isSuperseded({ entries }: { readonly entries: Entries }): Promise<boolean> {
     const entry = await entries.read(this.key)
     return entry === undefined ? this.wasStored : parseToken(entry.value) !== this.text
   }

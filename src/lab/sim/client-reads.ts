@@ -1,12 +1,24 @@
 // The shared memory through which the simulated client reads the nodes, and writes to caches.
 
 import type { GatewayState } from '../../actors/gateway/state.js'
-import type { NodeId } from '../../base/units.js'
+import type { Millis, NodeId } from '../../base/units.js'
 import { supervisorThread } from '../../core/protocol/address.js'
 import { createFront, FrontMemory } from '../../runtime/front/memory.js'
+import type { DeciderTable } from '../../runtime/shared/decider-table.js'
+import type { ServingTable } from '../../runtime/shared/serving-table.js'
 import { SharedReads } from '../../runtime/shared/shared-reads.js'
 import { statusTableOf } from './incarnations.js'
-import type { World } from './world.js'
+import type { Network } from './network.js'
+import type { SimNode } from './node.js'
+
+interface SharedWorld {
+  readonly nodes: ReadonlyMap<NodeId, SimNode>
+  readonly network: Network
+  readonly front: FrontMemory | undefined
+  readonly serving: ServingTable
+  readonly deciders: DeciderTable
+  now(): Millis
+}
 
 /** The front is small, so that keys share slots and logs fill up. */
 export function createSmallFront(partitions: number): FrontMemory {
@@ -14,7 +26,7 @@ export function createSmallFront(partitions: number): FrontMemory {
 }
 
 export function sharedReadsOf(
-  world: World,
+  world: SharedWorld,
   gateway: GatewayState,
   wake: (node: NodeId) => void,
 ): SharedReads {

@@ -3,10 +3,15 @@
 
 import { cacheUsageRow } from '../../storage/meta.js'
 import type { Write } from '../../storage/store.js'
-import type { Usage } from './cache-usage.js'
+import type { RowSizes } from './row-sizes.js'
+
+interface CacheRows {
+  readonly bucket: string
+  readonly rows: RowSizes
+}
 
 /** Returns the row for the last batch of a graceful shutdown. All caches must be counted. */
-export function rollbackRow(all: readonly Pick<Usage, 'bucket' | 'rows'>[], sequence: number): Write {
+export function rollbackRow(all: readonly CacheRows[], sequence: number): Write {
   const caches = all.map(({ bucket, rows: { bytes } }) => [
     bucket,
     { width: bytes.width, bins: bytes.bins() },
