@@ -26,13 +26,17 @@ export function effectOf(
   const earlier = before === undefined || before === 'unknown' ? [] : visibleSiblings(before, after)
   const live = liveSiblings(after, wall)
   const isNew = (sibling: Sibling) => !earlier.some((each) => isSameWrite(each, sibling))
-  const wasLive = (sibling: Sibling) => isLive(sibling, timestampMillis(sibling.stamp))
+  const liveBefore = earlier.filter((each) => isLive(each, wall)).length
+  // A short ttl can pass before the put gets its timestamp. Such a put is a delete only if it removes a
+  // value.
+  const createsKey = before !== 'unknown' && liveBefore === 0
+  const wasLive = (sibling: Sibling) =>
+    createsKey ? !sibling.deleted : isLive(sibling, timestampMillis(sibling.stamp))
   const hasExpired =
     live.length === 0 && !isOld && after.siblings.some((each) => wasLive(each) && isNew(each))
   const kind = live.length > 0 || hasExpired ? 'put' : 'delete'
   if (before === 'unknown') return { kind, effect: 'unknown', hasExpired }
-  const isChanged =
-    hasExpired || live.some(isNew) || live.length !== earlier.filter((each) => isLive(each, wall)).length
+  const isChanged = hasExpired || live.some(isNew) || live.length !== liveBefore
   return { kind, effect: isChanged ? 'changed' : 'unchanged', hasExpired }
 }
 

@@ -74,6 +74,13 @@ describe.each(kinds)('events in a bucket of the kind %s', (_, kind) => {
     }
   })
 
+  test('a new key whose ttl has passed while its put waited still has both events', () => {
+    const { world, write } = start(kind)
+    const events = watch(world)
+    write({ expires: world.wall() - 100 })
+    expect(events()).toEqual(['put', 'expire'])
+  })
+
   test('a value that is deleted after its expiry has one expire event', () => {
     const { world, write } = start(kind)
     const events = watch(world)
