@@ -11,6 +11,12 @@ const never = () => {
 }
 
 describe('a cache', () => {
+  test('lets a loader wrap its argument', async () => {
+    const load = (argument) =>
+      [new Proxy(argument, {}), Object.create(argument)].map(({ signal }) => signal.aborted)
+    expect(await cluster.cache('wrapped').getOrSet('k', load)).toEqual([false, false])
+  })
+
   test('loads a key once, and then serves it from memory', async () => {
     const cache = cluster.cache<{ city: string }>('users')
     let loads = 0
