@@ -95,6 +95,7 @@ export class CallTicket implements WindowedRequest {
   /** Only a call that has written shows how long the nodes take. */
   leave(hasWritten: boolean): void {
     if (hasWritten) this.calls.window.answered(this, true)
+    else this.calls.window.movedOn(this)
     this.calls.window.leave(this)
   }
 

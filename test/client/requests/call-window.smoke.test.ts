@@ -56,6 +56,21 @@ test.each([
   },
 )
 
+test('a lane whose updates write nothing does not count as silent', async () => {
+  const cluster = await openSmall({ timeout: 120_000 })
+  const rows = cluster.bucket('rows')
+  const calls = times(2 * (exemptMax + windowInitial), (id) => rows.update(`k${id}`, () => undefined))
+  const movedOn = new Set()
+  const { window } = cluster.core.current.requests.calls
+  const leave = window.leave.bind(window)
+  window.leave = (ticket) => {
+    if (ticket.place !== undefined) movedOn.add(ticket.place.lane.progressAt >= ticket.place.since)
+    leave(ticket)
+  }
+  await Promise.all(calls)
+  expect([...movedOn]).toEqual([true])
+})
+
 test.each([
   [{}, true],
   [{ timeout: 5_000 }, false],

@@ -174,6 +174,11 @@ export class SendWindow<R extends WindowedRequest> {
       this.leave(old.request)
   }
 
+  /** Call this before `leave` if the request makes room without a response whose latency counts. */
+  movedOn({ place }: R): void {
+    if (place?.state === 'sent') place.lane.progressAt = this.pauses.runningTime(this.ports.now())
+  }
+
   /** Does nothing if the request is not in the window. */
   leave(request: WindowedRequest): void {
     const { place } = request
