@@ -104,7 +104,7 @@ test('a cache works while its node is down, and serves no old value once the fro
 
   const large = 'x'.repeat(100_000)
   for (const key of keys.slice(0, 70)) await cache.getOrSet(`large ${key}`, () => large)
-  expect(cache.stats().droppedFills).toBeGreaterThan(0)
+  await expect.poll(() => cache.stats().droppedFills, { timeout: 20_000 }).toBeGreaterThan(0)
   await cache.set('key 2', large)
   expect(await cache.getMany(['key 2', 'key 3'])).toEqual([undefined, 'old'])
 })
