@@ -90,3 +90,13 @@ test.each([
   expect(verdict).toBe(expected)
   expect([...problems, ...warnings].join()).toMatch(text)
 })
+
+test('steps that exceed the capacity pass with a warning', () => {
+  const arrivals = { rate: { type: 'steps', rates: [100, 1_900] } }
+  const evidence = { servers: [], outages: {}, stolenShare: 0, check: { confirmedReads: 1, reordered: 0 } }
+  const { verdict, warnings } = judgeRun({ ...reportOf('a', 1, 0, 900), ...evidence, arrivals }, undefined)
+  expect([verdict, warnings.join()]).toEqual([
+    'passed',
+    expect.stringMatching(/900 of the 1,000 .* never sent/),
+  ])
+})

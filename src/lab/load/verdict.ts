@@ -47,9 +47,13 @@ export function judgeRun(report: Evidence, unchecked: string | undefined): Judge
   return { verdict: report.check === undefined ? 'not-verified' : 'passed', problems, warnings }
 }
 
-/** Unsent operations do not fail a run, because the generator may be at fault rather than the target. */
-function isMostlyUnsent({ operations, unsent }: Evidence): boolean {
-  return operations > 0 && unsent > operations
+/**
+ * Unsent operations do not fail a run, because the generator may be at fault rather than the target. Steps
+ * and ramps are meant to exceed the target's capacity, so they only get a warning.
+ */
+function isMostlyUnsent({ operations, unsent, arrivals }: Evidence): boolean {
+  const isSweep = typeof arrivals?.rate === 'object' && arrivals.rate.type !== 'sine'
+  return !isSweep && operations > 0 && unsent > operations
 }
 
 function describeUnsent({ operations, unsent }: Evidence): string {

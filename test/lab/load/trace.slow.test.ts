@@ -336,6 +336,11 @@ describe("a table from a web server's log", () => {
     },
   )
 
+  it('skips any unknown word in a column that is named for HTTP methods', async () => {
+    const { requests, notes } = await read('url,request_method\n/a,GET\n/b,SSTP_DUPLEX_POST\n')
+    expect([requests.length, notes.join()]).toEqual([1, expect.stringContaining('skipped 1 row')])
+  })
+
   it('is refused if a method is unknown, or if every row is skipped', async () => {
     expect(await refusalOf('method,url\nGET,/a\nOslo,/b\n')).toContain('line 3: the operation must be')
     expect(await refusalOf('method,url\nOPTIONS,/a\n')).toContain('has no requests: skipped 1 row')

@@ -32,6 +32,8 @@ export interface TraceTable {
   readonly choices: readonly string[]
 }
 
+const httpMethodNames = ['requestmethod', 'httpmethod', 'csmethod']
+
 /** Header names without spaces and punctuation. A name in an earlier group is preferred. */
 const headerNames: Readonly<Record<Role, readonly (readonly string[])[]>> = {
   key: [
@@ -54,7 +56,7 @@ const headerNames: Readonly<Record<Role, readonly (readonly string[])[]>> = {
     ['optype', 'operationtype'],
     ['command', 'cmd', 'method', 'verb'],
     ['type'],
-    ['requestmethod', 'httpmethod', 'csmethod'],
+    httpMethodNames,
   ],
   ttl: [['ttl', 'ttlseconds', 'timetolive']],
   count: [['opcount'], ['count']],
@@ -158,16 +160,20 @@ function fittingRows(table: Table): CsvRow[] {
 
 /** Returns the columns with the best claim to a role. */
 function columnsNamed(role: Role, { cells }: CsvRow): number[] {
-  // A cell such as /path is a key, not a name.
-  const names = cells.map((cell) => cell.toLowerCase().replace(/[^a-z0-9/]/g, ''))
+  const names = cells.map(plainName)
   const group = headerNames[role].find((each) => names.some((name) => each.includes(name))) ?? []
   return names.flatMap((name, at) => (group.includes(name) ? at : []))
+}
+
+/** Slashes stay, because a cell such as /path is a key, not a name. */
+function plainName(cell: string): string {
+  return cell.toLowerCase().replace(/[^a-z0-9/]/g, '')
 }
 
 function columnsOfHeader(header: CsvRow, fault: Fault): Columns {
   const { line, cells } = header
   if (cells.length === 1) return { key: 0 }
-  return columnsFrom((role) => {
+  const columns = columnsFrom((role) => {
     const found = columnsNamed(role, header)
     const [first, second] = found.map((at) => shown(cells[at] as string))
     if (second !== undefined)
@@ -178,6 +184,8 @@ function columnsOfHeader(header: CsvRow, fault: Fault): Columns {
       `none of ${cells.slice(0, 12).map(shown).join(', ')} is a known name for the key: ${columnsAdvice}`,
     )
   })
+  const hasMethods = httpMethodNames.includes(plainName(cells[columns.operation ?? -1] ?? ''))
+  return hasMethods ? { ...columns, hasMethods } : columns
 }
 
 function columnsOfCells(table: Table, fault: Fault): Columns {

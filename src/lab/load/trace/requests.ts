@@ -13,6 +13,8 @@ export type Columns = { readonly [Name in Role]?: number | undefined } & {
   readonly key: number
   /** The only value that the sample has in the size column, if that column could also be a slow clock. */
   readonly constantSize?: number
+  /** Whether the header shows that the operations are HTTP methods. A client can send any word as one. */
+  readonly hasMethods?: boolean
 }
 
 export type TraceOperation = 'get' | 'put' | 'delete'
@@ -48,8 +50,9 @@ export function isSkippedMethod(word: string): boolean {
 }
 
 /** A web server logs the method `-` for a connection that sent no request. */
-export function isSkipped({ operation }: Columns, row: CsvRow): boolean {
+export function isSkipped({ operation, hasMethods }: Columns, row: CsvRow): boolean {
   const word = cellOf(row, operation)
+  if (hasMethods) return operationOf(word) === undefined
   return word === '-' || isSkippedMethod(word)
 }
 
