@@ -58,9 +58,12 @@ export class Stalls {
     return true
   }
 
-  /** Returns how long the node has been silent, if it was asked. */
-  noteResponse(node: NodeId, now: Millis): Millis | undefined {
-    const askedAt = this.askedAt[node] as Millis
+  /**
+   * Returns how long the node has been silent, if it was asked. If the answered request was sent before the
+   * node's previous response, the silence began with that response.
+   */
+  noteResponse(node: NodeId, now: Millis, sentAt: Millis = now): Millis | undefined {
+    const askedAt = Math.min(this.askedAt[node] as Millis, Math.max(sentAt, this.respondedAt[node] as Millis))
     this.askedAt[node] = notAsked
     this.respondedAt[node] = now
     return askedAt === notAsked ? undefined : now - askedAt

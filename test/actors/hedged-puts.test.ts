@@ -60,6 +60,13 @@ test('a node is judged by the level of the request that it has left unanswered',
   ])
 })
 
+test("a busy log's silence runs from its previous response, and excludes the time in its queue", () => {
+  const stalls = new Stalls()
+  stalls.noteResponse(1, 80)
+  stalls.noteAsked(1, 'disk', 155)
+  expect(stalls.noteResponse(1, 160, 10)).toBe(80)
+})
+
 test('the budget counts the hedges that it grants and denies, and puts refill it', () => {
   const budget = new HedgeBudget()
   const counts = { putsHedged: 0, hedgesDenied: 0 }
