@@ -204,7 +204,7 @@ function columnsOfList(names: readonly string[]): Columns {
 }
 
 function columnsFrom(find: (role: Role) => number | undefined): Columns {
-  return Object.fromEntries(roles.map((role) => [role, find(role)])) as Columns
+  return Object.fromEntries(roles.map((role) => [role, find(role)])) as Pick<Columns, Role>
 }
 
 /** Parses the user's list of column names, such as `time.key.size`. */
