@@ -92,6 +92,8 @@ export function openStorageEngine(ports: StoragePorts, storage: NodeStorage, nod
     new IndexMemory(ports, storage, indexes, reader, journal),
     new BufferCompaction(storage.memory),
   ]
+  const reads = new PendingReads(ports, storage, parts.isDeleted, parts.storedKeys, onLoaded)
+  journal.onDelete = (key) => reads.noteDeleted(key)
   return {
     ...parts,
     tasks,
@@ -103,7 +105,7 @@ export function openStorageEngine(ports: StoragePorts, storage: NodeStorage, nod
     partitions: openPartitions(ports, storage, parts),
     hintPages: new HintPages(ports, storage, { ...parts, volatileKeys: walks.volatileKeys }),
     prefetch: new TurnPrefetch(storage),
-    reads: new PendingReads(ports, storage, parts.isDeleted, parts.storedKeys, onLoaded),
+    reads,
     backpressure: new Backpressure(
       router.clock,
       objects,

@@ -122,6 +122,10 @@ describe('a run', () => {
     expect(runPlan(planOf(9127059)).violations).toEqual([])
   })
 
+  it('keeps no hint in memory that was delivered while its row was being read', () => {
+    expect(runPlan(planOf(7370392)).violations).toEqual([])
+  })
+
   it('finds no violation for the first seeds', () => {
     const { failures } = simulate({ seeds: firstSeeds })
     expect(failures.map(({ command, violations }) => `${command}: ${violations[0]?.text}`)).toEqual([])
