@@ -106,6 +106,8 @@ function cacheAsideTable({ rows, breakEven }) {
       ...['CPU µs', 'median µs'].flatMap((key) => [own[key], redis[at][key]]).map(number),
     ]),
   )
+  if (breakEven.every((one) => one['break-even'] === '0%'))
+    return `${table}\n\nringspun takes less CPU time at each of these hit ratios.`
   const ratios = breakEven.map((one) => `${one['break-even']} for a ${one.value}`).join(', and ')
   return `${table}\n\nBy interpolation, the CPU times are equal at a hit ratio of ${ratios}.`
 }
