@@ -96,7 +96,10 @@ test('a cache works while its node is down, and serves no old value once the fro
   const { cluster, cache, drained } = await open({ nodes: 1, memory: 8 * MiB, valueBytesMax: MiB / 4 })
   for (const key of keys) await cache.set(key, 'old')
   await drained()
+  // A killed node may drain for another turn or two.
+  const { exited } = cluster.machine.incarnations.get(1)
   cluster.faults.kill(1, 600_000)
+  await exited
   await cache.set('key 0', 'new')
   await cache.delete('key 1')
   await cache.getOrSet('loaded', () => 'new')
@@ -104,7 +107,7 @@ test('a cache works while its node is down, and serves no old value once the fro
 
   const large = 'x'.repeat(100_000)
   for (const key of keys.slice(0, 70)) await cache.getOrSet(`large ${key}`, () => large)
-  await expect.poll(() => cache.stats().droppedFills, { timeout: 20_000 }).toBeGreaterThan(0)
+  expect(cache.stats().droppedFills).toBeGreaterThan(0)
   await cache.set('key 2', large)
   expect(await cache.getMany(['key 2', 'key 3'])).toEqual([undefined, 'old'])
 })
