@@ -14,6 +14,7 @@ import type { DeclaredIndexes } from '../../../dist/core/protocol/range.js'
 import { type Ring, type RingJson, ringFromJson, ringToJson } from '../../../dist/core/ring/ring.js'
 import { SimRepairs } from '../../../dist/lab/sim/damage/repairs.js'
 import { type NodeDraws, SimNode, type SimNodeWorld } from '../../../dist/lab/sim/node.js'
+import { createFront, FrontMemory, frontShape } from '../../../dist/runtime/front/memory.js'
 import type { Posted } from '../../../dist/runtime/ports.js'
 import { createDeciderTable, DeciderTable } from '../../../dist/runtime/shared/decider-table.js'
 import { createGenerations, Generations } from '../../../dist/runtime/shared/generations.js'
@@ -112,6 +113,8 @@ export class Replay implements SimNodeWorld {
   readonly memoryBytes: number
   readonly warms = true
   readonly serving: ServingTable
+  /** The load uses no cache, so the front stays empty. */
+  readonly front: FrontMemory
   /** The load clears no bucket. */
   readonly generations = new Generations(createGenerations())
   /** No bucket of the load has a home. */
@@ -153,6 +156,7 @@ export class Replay implements SimNodeWorld {
     this.life = first
     this.ring = ringFromJson(first.ring)
     this.memoryBytes = memoryBytes
+    this.front = new FrontMemory(createFront(frontShape(this.ring.partitions, memoryBytes)))
     this.serving = new ServingTable(createServingTable(this.ring.partitions), this.ring.partitions)
     // Other nodes write this part of the table.
     this.serving.hasHintsBeside = () => this.take('hints').value
