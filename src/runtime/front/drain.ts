@@ -5,13 +5,13 @@
 // which it is the primary, and only outside a ring change or as it learns of one. No partition moves before
 // that, so a slot never has two nodes.
 
-import { cacheBucketPrefix, outcomesBucket } from '../../base/internal-key.js'
+import { isOfCache } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
 import type { Key, Millis, NodeId } from '../../base/units.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import { partitionOf, type Ring } from '../../core/ring/ring.js'
-import { type FrontMemory, nodeAt, nodeWord, recordWord, writtenAt } from './memory.js'
+import { drainingAt, type FrontMemory, nodeAt, nodeWord, recordWord, writtenAt } from './memory.js'
 import { chainMax, type FrontRecord, FrontSlots } from './slots.js'
 
 /** Unless a writer asks for it, a pass starts at most this often. */
@@ -110,6 +110,7 @@ export class FrontDrain {
     const { slots } = this
     const chain = this.memory.load(slot)
     if (chain === 0) return 0
+    this.memory.store(drainingAt(this.ports.node), slot)
     const records = slots.recordsOf(chain)
     const uses = slots.takeUses(slot)
     let share = 0
@@ -174,8 +175,4 @@ export class FrontDrain {
     this.beginPass(ring)
     while (this.left > 0) this.drainSlice(ring)
   }
-}
-
-function isOfCache(key: string): boolean {
-  return key[0] === '@' && (key.startsWith(cacheBucketPrefix) || key.startsWith(outcomesBucket))
 }

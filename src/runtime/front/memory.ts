@@ -71,6 +71,11 @@ export function writtenAt(node: NodeId): number {
   return (2 + 2 * node) * unitWords
 }
 
+/** Returns the offset of the slot that a node last began to drain. Its records may be stored, yet linked. */
+export function drainingAt(node: NodeId): number {
+  return writtenAt(node) + 1
+}
+
 const logsWord = nodeAt(1 + limits.nodesMax)
 
 /** Returns the offset of a log's words (logs.ts). */

@@ -9,13 +9,14 @@ import { KeyWords } from '../../core/ring/key-words.js'
 import type { Ring } from '../../core/ring/ring.js'
 import { entryUnits } from '../../storage/buffer/layout.js'
 import { entryUnitsMin, type PoolUse, poolLimit, poolUse } from '../../storage/buffer/pools.js'
+import { drainingAt } from './memory.js'
 import { objectBytesOf } from './record-store.js'
 import type { FrontSlots } from './slots.js'
 
 /**
  * A count is repeated if the node has stored records meanwhile. Under steady writes, it stays an estimate.
  */
-const triesMax = 64
+const triesMax = 1_024
 const recordsMax = 8_192
 const sought = new KeyWords()
 
@@ -30,43 +31,78 @@ export interface CacheOnNode {
   readonly storedBytes: (key: KeyWords) => number | undefined
 }
 
+/** What the records of one slot will add to the cache, as of one version of that slot. */
+interface Growth {
+  readonly version: number
+  records: number
+  objects: number
+  bytes: number
+}
+
 /** Returns undefined if the cache has no budget on this node. */
 export function useWithPending(slots: FrontSlots, cache: CacheOnNode): PoolUse | undefined {
   const { buffer, bucket } = cache
   let use = poolUse(buffer, bucket)
   if (use === undefined) return undefined
   const occupied = slots.occupiedSlots(cache.ring, cache.node)
+  const growths: Growth[] = []
   for (let tries = 1, records = 0; ; tries++) {
-    const growth = growthOf(slots, occupied, cache)
+    records += updateGrowths(growths, occupied, slots, cache)
     const after: PoolUse = poolUse(buffer, bucket) ?? use
-    records += growth.records
     const isSteady =
       after.objects === use.objects && after.bytes === use.bytes && after.evictions === use.evictions
-    if (isSteady || tries === triesMax || records > recordsMax) {
-      if (growth.records === 0) return after
-      const [objects, bytes] = [use.objects + growth.objects, use.bytes + growth.bytes]
-      const share = Math.min(1, poolLimit(buffer, bucket) / Math.max(1, bytes, objects * entryUnitsMin * 8))
-      const kept = Math.floor(objects * share)
-      return { objects: kept, bytes: Math.floor(bytes * share), evictions: use.evictions + objects - kept }
-    }
+    if (isSteady || tries === triesMax || (tries > 1 && records > recordsMax))
+      return grown(after, growths, poolLimit(buffer, bucket))
     use = after
   }
 }
 
-function growthOf(slots: FrontSlots, occupied: readonly number[], { prefix, storedBytes }: CacheOnNode) {
-  const growth = { records: 0, objects: 0, bytes: 0 }
-  for (const slot of occupied) {
-    for (const record of slots.recordsOf(slots.memory.load(slot))) {
-      const { key, hash } = record
-      if (!key.startsWith(prefix)) continue
-      sought.pack(key)
-      sought.hash = hash
-      const stored = storedBytes(sought)
-      growth.records++
-      growth.bytes += 8 * entryUnits(key.length, objectBytesOf(record))
-      if (stored === undefined) growth.objects++
-      else growth.bytes -= 8 * entryUnits(key.length, stored)
-    }
+/**
+ * Reads only the slots that may have changed, so that a repeated count fits between two stores of the node.
+ * Returns the number of records that it has read.
+ */
+function updateGrowths(
+  growths: Growth[],
+  occupied: readonly number[],
+  slots: FrontSlots,
+  cache: CacheOnNode,
+): number {
+  const draining = slots.memory.load(drainingAt(cache.node))
+  let records = 0
+  for (let at = 0; at < occupied.length; at++) {
+    const slot = occupied[at] as number
+    if (slot !== draining && growths[at]?.version === slots.versionOf(slot)) continue
+    const growth = growthOf(slots, slot, cache)
+    growths[at] = growth
+    records += growth.records
+  }
+  return records
+}
+
+function growthOf(slots: FrontSlots, slot: number, { prefix, storedBytes }: CacheOnNode): Growth {
+  const growth = { version: slots.versionOf(slot), records: 0, objects: 0, bytes: 0 }
+  for (const record of slots.recordsOf(slots.memory.load(slot))) {
+    const { key, hash } = record
+    if (!key.startsWith(prefix)) continue
+    sought.pack(key)
+    sought.hash = hash
+    const stored = storedBytes(sought)
+    growth.records++
+    growth.bytes += 8 * entryUnits(key.length, objectBytesOf(record))
+    if (stored === undefined) growth.objects++
+    else growth.bytes -= 8 * entryUnits(key.length, stored)
   }
   return growth
+}
+
+function grown(use: PoolUse, growths: readonly Growth[], limitBytes: number): PoolUse {
+  if (growths.every(({ records }) => records === 0)) return use
+  let { objects, bytes } = use
+  for (const growth of growths) {
+    objects += growth.objects
+    bytes += growth.bytes
+  }
+  const share = Math.min(1, limitBytes / Math.max(1, bytes, objects * entryUnitsMin * 8))
+  const kept = Math.floor(objects * share)
+  return { objects: kept, bytes: Math.floor(bytes * share), evictions: use.evictions + objects - kept }
 }
