@@ -9,7 +9,7 @@
 // is in flight, which bounds the holder's work per message, and its memory for a client that does not read.
 
 import { onlyMalformed, Reader, viewOf, Writer } from '../../base/bytes.js'
-import { outcomesBucket } from '../../base/internal-key.js'
+import { isOfCache, outcomesBucket } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
 import type { Key, NodeId, RequestId } from '../../base/units.js'
 import { type Envelope, type Message, PlainEnvelope } from '../../core/protocol/envelope.js'
@@ -46,6 +46,7 @@ export function answerReads(shared: SharedReads | undefined, gets: Uint8Array): 
     sought.prefix = reader.latin1(reader.varint())
     sought.pack(sought.prefix)
     sought.hash = hash
+    sought.acceptsSlowNode = isOfCache(sought.prefix)
     if (shared === undefined) writeResult(0)
     else if (sought.isMemoryOnly) answerFromCache(shared)
     else if (r + w > n) writeFound(shared, shared.read(sought, n, r), shared.firstNode)

@@ -11,6 +11,7 @@ import type { AttachedThreads } from '../../../dist/owner/attach/attached-thread
 import { noPortRouter } from '../../../dist/runtime/threads/port-router.js'
 import { currentView } from '../../../dist/transactions/view.js'
 import { errorOf, openShared, openSmall } from '../../client/helpers.js'
+import { temporary } from '../threads/cluster-helpers.js'
 
 const cluster = await openShared()
 
@@ -44,6 +45,17 @@ function firstDefined<T>(read: () => T | Promise<T>): Promise<T> {
 }
 
 describe('a client without shared memory', () => {
+  test('has hits in a kept cache while its node is slow', async () => {
+    const own = await openSmall({ dir: temporary() })
+    const cache = (await attachRelayed(own)).client.cache('pages', { keep: 'restart' })
+    const keys = Array.from({ length: 30 }, (_, at) => `key ${at}`)
+    await Promise.all(keys.map((key) => cache.set(key, key)))
+    await expect.poll(() => cache.getMany(keys)).toEqual(keys)
+    await own.faults.stall(1, 3_000)
+    await sleep(700)
+    expect(await cache.getMany(keys)).toEqual(keys)
+  })
+
   test('reads, writes, merges, lists, counts and deletes', async () => {
     const { client } = await attachRelayed(cluster)
     const carts = client.bucket<string[]>('carts', { conflicts: 'siblings', merge: (a, b) => [...a, ...b] })

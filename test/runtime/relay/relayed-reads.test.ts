@@ -62,6 +62,14 @@ test('large results take several round trips, and a put waits for all of them', 
   expect(await roundTrip()).toEqual(['answered 3', 'sent 4'])
 })
 
+test('only the get of a cache reads the memory of a slow node', async () => {
+  const read = ({ acceptsSlowNode }) => (acceptsSlowNode ? copied : undefined)
+  const { call, roundTrip } = connect({ ...holding(encodeObject(objectOf(1), hash)), read })
+  call(1, 'get', { key: '@cache:pages\0k', n: 1, r: 1 })
+  call(2, 'get', { n: 1, r: 1 })
+  expect(await roundTrip()).toEqual(['answered 1', 'sent 2'])
+})
+
 test('a get whose object has a wrong checksum goes to a gateway', async () => {
   const { call, roundTrip } = connect(holding(encodeObject(objectOf(1), hash + 1)))
   call(1, 'get')
