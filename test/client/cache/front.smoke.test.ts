@@ -1,7 +1,10 @@
 // Tests cache writes that need no running node, and what the rest of the cluster sees of them.
 
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { RingspunError } from '../../../dist/base/errors.js'
+import { FrontDrain } from '../../../dist/runtime/front/drain.js'
 import { FrontMemory } from '../../../dist/runtime/front/memory.js'
+import { FrontSlots } from '../../../dist/runtime/front/slots.js'
 import { openSmall } from '../helpers.js'
 
 const MiB = 1024 * 1024
@@ -43,6 +46,32 @@ test('statistics and listings include the writes that no node has stored yet', a
   const { entries = 0, bytes, evictions = 0 } = cache.stats()
   expect(bytes).toBeLessThanOrEqual(MiB)
   expect(entries + evictions).toBe(keys.length)
+})
+
+test('statistics are exact although the node stores records while they are counted', async () => {
+  onTestFinished(() => vi.restoreAllMocks())
+  const { cache, drained } = await open({ nodes: 1 })
+  const pump = vi.spyOn(FrontDrain.prototype, 'pump')
+  await cache.set('key 0', 'value')
+  await drained()
+  const [drain] = pump.mock.contexts
+  const { slots, ring, memory } = drain
+  for (const key of keys) void cache.set(key, 'value')
+  // The node stores one slot for each five that the thread reads, and unlinks it only before the next one.
+  const left = slots.occupiedSlots(ring, 1)
+  const unlink = vi.spyOn(slots, 'unlink').mockImplementation(() => {})
+  const { recordsOf } = FrontSlots.prototype
+  let reads = 0
+  vi.spyOn(FrontSlots.prototype, 'recordsOf').mockImplementation(function (chain) {
+    if (this !== slots && ++reads % 5 === 0 && left.length > 0) {
+      for (const operands of unlink.mock.calls.splice(0)) new FrontSlots(memory).unlink(...operands)
+      drain.drainSlot(left.shift(), ring)
+    }
+    return recordsOf.call(this, chain)
+  })
+  expect(cache.stats().entries).toBe(keys.length)
+  // The count has not waited for the end of the pass.
+  expect(left.length).toBeGreaterThan(100)
 })
 
 test('a decoded value is not served once its key has a newer record', async () => {
@@ -110,6 +139,18 @@ test('a cache works while its node is down, and serves no old value once the fro
   expect(cache.stats().droppedFills).toBeGreaterThan(0)
   await cache.set('key 2', large)
   expect(await cache.getMany(['key 2', 'key 3'])).toEqual([undefined, 'old'])
+})
+
+test('a read that its node does not answer is counted, unlike a plain miss', async () => {
+  const { cache } = await open({ nodes: 1 })
+  const { entries } = cache.context
+  const read = async () => [await cache.get('home'), cache.stats().skippedRequests]
+  expect(await read()).toEqual([undefined, 0])
+  vi.spyOn(entries, 'find').mockReturnValue(undefined)
+  vi.spyOn(entries.values, 'get').mockRejectedValue(new RingspunError('deadline', 'no response'))
+  expect(await read()).toEqual([undefined, 1])
+  vi.spyOn(entries, 'numbers').mockReturnValue({ isRestored: false, restored: Promise.resolve() })
+  expect(await read()).toEqual([undefined, 2])
 })
 
 test('a call joins a load whose write is still waiting, unless the value has been invalidated', async () => {
