@@ -29,6 +29,7 @@ async function ringspunStore(transport, dir) {
       cache = cluster.cache(name, { ttl, memory: Math.max(1 << 20, Math.round(capacity * bytes)) })
     },
     getOrSet: (key, load) => cache.getOrSet(key, load),
+    set: (key, value) => cache.set(key, value),
     close: () => cluster.close(),
   }
 }
@@ -39,6 +40,7 @@ async function redisStore(dir) {
   // Automatic pipelining would only delay a single request.
   const client = server.client.duplicate({ enableAutoPipelining: false })
   await client.config('SET', 'maxmemory-policy', 'allkeys-lru')
+  const set = (key, value) => client.set(key, JSON.stringify(value), 'PX', ttl)
   return {
     pids: server.pids,
     reset: () => Promise.all([client.flushall(), client.config('SET', 'maxmemory', 0)]),
@@ -47,9 +49,10 @@ async function redisStore(dir) {
       const text = await client.get(key)
       if (text !== null) return JSON.parse(text)
       const value = await load()
-      await client.set(key, JSON.stringify(value), 'PX', ttl)
+      await set(key, value)
       return value
     },
+    set,
     close() {
       client.disconnect()
       return server.close()
@@ -57,18 +60,24 @@ async function redisStore(dir) {
   }
 }
 
-const noStore = { pids: [], getOrSet: async (key, load) => (key.startsWith('hot') ? samples[0] : load()) }
-
-function request(hitPercent) {
-  const isHot = ((++requests * goldenRatio) % 1) * 100 < hitPercent
-  const key = isHot ? `hot:${requests % hotKeys}` : `new:${requests}`
-  return store.getOrSet(key, () => nextTurn(samples[loads++ % samples.length]))
+const noStore = {
+  pids: [],
+  getOrSet: async (key, load) => (key.startsWith('hot') ? samples[0] : load()),
+  set: async () => {},
 }
 
-async function repeat(count, hitPercent) {
+const nextSample = () => samples[loads++ % samples.length]
+
+function request(hitPercent, method) {
+  const isHot = ((++requests * goldenRatio) % 1) * 100 < hitPercent
+  const key = isHot ? `hot:${requests % hotKeys}` : `new:${requests}`
+  return method === 'set' ? store.set(key, nextSample()) : store.getOrSet(key, () => nextTurn(nextSample()))
+}
+
+async function repeat(count, hitPercent, method = 'getOrSet') {
   const end = requests + count
   const caller = async () => {
-    while (requests < end) await request(hitPercent)
+    while (requests < end) await request(hitPercent, method)
   }
   await Promise.all(Array.from({ length: 4 }, caller))
 }
@@ -94,10 +103,11 @@ const calls = {
     await store.reset?.(value, JSON.stringify(samples).length / samples.length)
     await repeat(capacity, 0)
     await store.limit?.()
+    await repeat(count / 2, 0, 'set')
     await repeat(count, 30)
     await repeat(count, 100)
   },
-  async run(hitPercent, count, rate) {
+  async run(method, hitPercent, count, rate) {
     await repeat(hotKeys, 100)
     const [cpuBefore, loadsBefore, start] = [cpuMicros(), loads, performance.now()]
     const micros = []
@@ -105,7 +115,7 @@ const calls = {
       const earlyMs = start + (at * 1000) / rate - performance.now()
       if (earlyMs > 0) await sleep(Math.ceil(earlyMs))
       const sentAt = performance.now()
-      await request(hitPercent)
+      await request(hitPercent, method)
       micros.push(1000 * (performance.now() - sentAt))
     }
     const cpu = (cpuMicros() - cpuBefore) / count

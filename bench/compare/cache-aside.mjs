@@ -3,6 +3,7 @@
 // server. Linux only. Each store has its own client process, and a full cache that evicts. The stores take
 // turns for `--rounds` rounds (default 3) of `--seconds` in total per row, at `--rate` requests per second
 // (500), after `--warm` requests (34,000). The CPU time of the same loop without a cache is subtracted.
+// The last row of each value compares `set` with SET, for new keys.
 // `--only` selects the transports, memory and socket.
 
 import { checkOptions, selectNames, UsageError, wholeNumber } from '../arguments.mjs'
@@ -11,6 +12,7 @@ import { startWorker } from '../worker-process.mjs'
 
 const values = ['row', 'document']
 const hitPercents = [100, 80, 0]
+const workloads = [...hitPercents.map((hits) => ({ method: 'getOrSet', hits })), { method: 'set', hits: 0 }]
 
 export async function run({ seconds, options }) {
   checkOptions(options, ['seconds', 'rounds', 'rate', 'warm', 'only'])
@@ -29,14 +31,21 @@ export async function run({ seconds, options }) {
       if (!(await call('open', store, dir))) throw new UsageError('this benchmark needs redis-server')
     for (const value of values) {
       for (const { call } of workers) await call('warm', value, value === values[0] ? warm : warm / 6)
-      for (const hits of hitPercents) {
+      for (const { method, hits } of workloads) {
         const contestants = workers.map(({ store, call }) => ({
           store,
-          run: () => call('run', hits, count, rate),
+          run: () => call('run', method, hits, count, rate),
         }))
         const [none, ...stores] = await alternate(contestants, rounds)
         for (const { store, cpu, p50, hitPercent } of stores)
-          rows.push({ value, store, 'hits %': hitPercent, 'CPU µs': cpu - none.cpu, 'median µs': p50 })
+          rows.push({
+            value,
+            store,
+            call: method,
+            'hits %': hitPercent,
+            'CPU µs': cpu - none.cpu,
+            'median µs': p50,
+          })
       }
     }
   } finally {
@@ -44,7 +53,8 @@ export async function run({ seconds, options }) {
     remove()
   }
   const breakEven = values.flatMap((value) => {
-    const of = (store) => rows.filter((row) => row.value === value && row.store === store)
+    const of = (store) =>
+      rows.filter((row) => row.value === value && row.store === store && row.call !== 'set')
     return transports.map((store) => ({ value, store, 'break-even': breakEvenOf(of(store), of('redis')) }))
   })
   table(rows)

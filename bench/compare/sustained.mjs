@@ -3,7 +3,7 @@
 // flushed everything. Only one store runs at a time, because background work would slow the next one.
 //
 //     --round 30       the seconds per round
-//     --only REGEXP    selects by table and kind of value, as in 'durable small'
+//     --only REGEXP    selects by table, kind of value and first store, as in 'durable small' or 'replicas'
 //     --dir DIR        a directory on the disk to measure
 
 import { seededRandom } from '../../dist/base/random.js'
@@ -11,7 +11,7 @@ import { Cluster } from '../../dist/index.js'
 import { renderers } from '../publish/figures-tables.mjs'
 import { kinds, withJson } from '../sample-values.mjs'
 import { openLmdb, openSqlite } from '../stores/embedded.mjs'
-import { openRedis, openRedisDurable } from '../stores/redis.mjs'
+import { openRedis, openRedisDurable, openRedisReplicated } from '../stores/redis.mjs'
 import { diskDirectory, flushed, measure, priced, temporaryDirectory } from '../tools.mjs'
 
 const inFlight = 64
@@ -20,9 +20,9 @@ const ringspun = (setterOf) => async (dir) => {
   const cluster = await Cluster.open({ dir, nodes: 3, log: () => {} })
   return { set: setterOf(cluster), settle: () => flushed(cluster), close: () => cluster.close() }
 }
-const bucketWith = (dw) =>
+const bucketWith = (properties) =>
   ringspun((cluster) => {
-    const bucket = cluster.bucket('values', { conflicts: 'last-write-wins', dw })
+    const bucket = cluster.bucket('values', { conflicts: 'last-write-wins', ...properties })
     const options = { timeout: 60_000 }
     return (key, value) => bucket.put(key, value, options)
   })
@@ -31,9 +31,14 @@ const cache = ringspun((cluster) => {
   return (key, value) => values.set(key, value)
 })
 const redis = async (dir, kind) => withJson(await openRedis(dir), kind)
+/** Groups the writes before each WAIT, which is the faster way with many in flight. */
+async function replicatedRedis(dir) {
+  const [servers, grouped] = await openRedisReplicated(dir, inFlight)
+  return servers && { ...grouped, close: servers.close }
+}
 const sqlite = (dir) => openSqlite(dir, { durable: true })
 const durable = {
-  ringspun: bucketWith(1),
+  ringspun: bucketWith({ dw: 1 }),
   Redis: async (dir, kind) => withJson(await openRedisDurable(dir), kind),
   lmdb: (dir, { isBytes }) => openLmdb(dir, { durable: true, isBytes }),
 }
@@ -47,13 +52,22 @@ const comparisons = [
     table: 'writes',
     kind: 'small',
     keys: 200_000,
-    stores: { 'ringspun, `dw: 0`': bucketWith(0), Redis: redis },
+    stores: { 'ringspun, `dw: 0`': bucketWith({ dw: 0 }), Redis: redis },
   },
   {
     table: 'writes',
     kind: 'response',
     keys: 20_000,
     stores: { 'ringspun, `cache.set`': cache, Redis: redis },
+  },
+  {
+    table: 'writes',
+    kind: 'small',
+    keys: 200_000,
+    stores: {
+      'ringspun, 2 of 3 replicas in memory': bucketWith({ durability: 'memory', dw: 0 }),
+      'Redis, 2 of 3 replicas in memory': replicatedRedis,
+    },
   },
 ]
 
@@ -63,11 +77,12 @@ export async function run({ options }) {
   const rows = []
   try {
     for (const { table, kind, keys, stores } of comparisons) {
-      if (!new RegExp(options.only ?? '').test(`${table} ${kind}`)) continue
+      const [baseline] = Object.keys(stores)
+      if (!new RegExp(options.only ?? '').test(`${table} ${kind} ${baseline}`)) continue
       for (const [store, open] of Object.entries(stores)) {
         const found = await runRound(open, dir, kinds[kind], keys, seconds)
         if (found === undefined) continue
-        rows.push({ table, value: kinds[kind].label, keys, store, ...found })
+        rows.push({ table, value: kinds[kind].label, keys, store, baseline, ...found })
         console.log(`${table} ${kind}, ${store}: ${Math.round(found.perSecond)}/s`)
       }
     }

@@ -29,10 +29,8 @@ export const renderers = {
   prefix: (results) => ({ prefix: prefixTable(results) }),
   'cache-aside': (results) => ({ 'cache-aside': cacheAsideTable(results) }),
   socket: (results) => ({ socket: socketTable(results) }),
-  sustained: (results) => ({
-    durable: sustainedTable(results, 'durable'),
-    writes: sustainedTable(results, 'writes'),
-  }),
+  sustained: (results) =>
+    Object.fromEntries(results.rows.map(({ table }) => [table, sustainedTable(results, table)])),
   serial: (results) => ({
     serial: markdown(
       ['Write', 'Store', 'New, median µs', 'New, CPU', 'Warm, median µs', 'Warm, CPU'],
@@ -99,11 +97,20 @@ function cacheAsideTable({ rows, breakEven }) {
   const rowsOf = (name) => rows.filter(({ store }) => store === name)
   const redis = rowsOf('redis')
   const table = markdown(
-    ['Value', 'Hits', 'ringspun, CPU', 'Redis, CPU', 'ringspun, median µs', 'Redis, median µs'],
+    [
+      'Value',
+      'Calls',
+      'ringspun, CPU',
+      'Redis, CPU',
+      'ringspun, median µs',
+      'Redis, median µs',
+      'Ratio of medians',
+    ],
     rowsOf('memory').map((own, at) => [
       own.value,
-      `${Math.round(own['hits %'])}%`,
+      own.call === 'set' ? '`set`' : `${Math.round(own['hits %'])}% hits`,
       ...['CPU µs', 'median µs'].flatMap((key) => [own[key], redis[at][key]]).map(number),
+      (redis[at]['median µs'] / own['median µs']).toFixed(1),
     ]),
   )
   if (breakEven.every((one) => one['break-even'] === '0%'))
@@ -125,7 +132,7 @@ function sustainedTable({ seconds, rows }, name) {
   const table = markdown(
     ['Store', 'Value', 'Keys', 'Puts/s', 'p50, µs', 'p99, µs', 'CPU', 'Ratio'],
     all.map((one) => {
-      const own = all.find(({ value }) => value === one.value)
+      const own = all.find(({ value, store }) => value === one.value && store === one.baseline)
       const figures = [one.keys, one.perSecond, one.p50, one.p99, one.cpu].map(number)
       return [one.store, one.value, ...figures, own === one ? '' : (own.perSecond / one.perSecond).toFixed(2)]
     }),

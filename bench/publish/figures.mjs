@@ -3,7 +3,8 @@
 // redis-server, redis-benchmark, nats-server and etcd. `--traces DIR` adds recorded cache workloads.
 //
 // `--measure NAME,NAME` runs only those benchmarks, and leaves the other tables as they are. Use it only on
-// the machine that the page names. `hits` is the part of `cache` that runs in one thread.
+// the machine that the page names. `hits` is the part of `cache` that runs in one thread, and `durable` and
+// `writes` are the two tables of `sustained`.
 
 import { execFileSync, spawnSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -33,13 +34,20 @@ function benchmarks(traces) {
   }
 }
 
+/** The tables that can be measured without the rest of their benchmark. */
+const parts = {
+  hits: ['cache', ['--only', 'single']],
+  durable: ['sustained', ['--only', '^durable']],
+  writes: ['sustained', ['--only', '^writes']],
+}
+
 export async function run({ options }) {
   const all = benchmarks(options.traces)
   const sections = {}
   for (const part of options.measure?.split(',') ?? Object.keys(all)) {
-    const [name, args] = part === 'hits' ? ['cache', ['--only', 'single']] : [part, all[part]]
+    const [name, args] = parts[part] ?? [part, all[part]]
     if (args === undefined)
-      throw new Error(`--measure takes hits, ${Object.keys(all).join(', ')}; got ${part}`)
+      throw new Error(`--measure takes ${Object.keys({ ...all, ...parts }).join(', ')}; got ${part}`)
     execFileSync(process.execPath, [`${root}/bench/main.mjs`, name, ...args], { stdio: 'inherit' })
     const { machine, results } = JSON.parse(readFileSync(`${root}/bench/results/${name}.json`, 'utf8'))
     const source = `Measured with ringspun ${version} on Node.js ${machine.node.slice(1)}.`
