@@ -63,7 +63,7 @@ export interface PageOptions<K extends keyof KeyTypes = 'bytes'> extends ScanOpt
 export interface ListedEntry<T, K extends keyof KeyTypes = 'bytes', Missing = undefined> {
   /** The key, in the type selected by `keyType`. */
   readonly key: KeyTypes[K]
-  /** All current values of the key. There are several after concurrent writes. */
+  /** All current values of the key. There are several after concurrent writes, unless `merge` is set. */
   readonly values: readonly T[]
   /** The key's value. Throws `too-many-siblings` if the key has siblings that differ. */
   readonly value: T | Missing

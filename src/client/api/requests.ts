@@ -158,8 +158,9 @@ export interface GetResult<T> {
   readonly explanation?: Explanation
   /**
    * All current values, with the most recently written last: none if the key is missing, and several after
-   * concurrent writes. They are copies that you may modify. Bytes are returned as Buffers; small ones share
-   * an ArrayBuffer, in which each `byteOffset` is a multiple of 8.
+   * concurrent writes. If the bucket has a `merge` function, the merged value is the only entry. The values
+   * are copies that you may modify. Bytes are returned as Buffers; small ones share an ArrayBuffer, in which
+   * each `byteOffset` is a multiple of 8.
    */
   readonly values: readonly T[]
   /**
