@@ -6,11 +6,11 @@ import { bullmq } from '../../dist/adapters/bullmq.js'
 import { expressRateLimitStore, fastifyRateLimitStore } from '../../dist/adapters/rate-limit.js'
 import { undiciStore } from '../../dist/adapters/undici.js'
 import { type Bucket, Cluster, checkMerge } from '../../dist/index.js'
-import { textOf } from '../docs/pages.js'
+import { completeReference } from '../docs/api-page.js'
 import { all, quick } from '../runtime/threads/cluster-helpers.js'
 
 /** Every optional property in the API reference, so that a new option is covered automatically. */
-const names = [...new Set(textOf('docs/reference/api.md').match(/\w+(?=\?: )/g))]
+const names = [...new Set(completeReference().match(/\w+(?=\?: )/g))]
 
 let cluster: Cluster
 let bucket: Bucket<unknown>

@@ -30,8 +30,7 @@ const fenced = (code: string) => `\`\`\`typescript\n${code}\n\`\`\``
 const blocksOf = ({ paragraphs, examples }: Doc) => [...paragraphs, ...examples.map(fenced)]
 const plain = (code: string) => code.replace(/^(?:export )?(?:declare )?/, '').replace(/;$/, '')
 
-/** Renders a member. If the options page describes it, only its type, default and examples remain. */
-function renderMember(text: string, member: Node, isOption: boolean): string {
+function renderMember(text: string, member: Node): string {
   const code = text.slice(member.start, member.end).replaceAll(/\/\*[\s\S]*?\*\//g, '')
   const declared = plain(oneLine(code.replaceAll(/\breadonly (?=\w+\??:)/g, '')))
   // The question mark already says that a property may be undefined.
@@ -40,9 +39,7 @@ function renderMember(text: string, member: Node, isOption: boolean): string {
     .replace(/^(\w+\?: (?:[^=]+|\(.+\))) \| undefined$/, '$1')
   const doc = docBefore(text, member.start)
   const [first, ...rest] = doc.paragraphs
-  const paragraphs = isOption
-    ? [`- \`${signature}\`${/ Default: .+/.exec(doc.paragraphs.join(' '))?.[0] ?? ''}`]
-    : [`- \`${signature}\`${first === undefined ? '' : `  \n${first}`}`, ...rest]
+  const paragraphs = [`- \`${signature}\`${first === undefined ? '' : `  \n${first}`}`, ...rest]
   const item = blocksOf({ ...doc, paragraphs }).join('\n\n')
   return item.replaceAll(/\n(?=.)/g, '\n  ').replace('`  \n  ', '`<br>')
 }
@@ -55,17 +52,13 @@ function bodyOf(statement: Node): Node | undefined {
   return type?.type === 'TSTypeLiteral' ? type : childOf(declaration, 'body')
 }
 
-function renderStatement(text: string, statement: Node, options: ReadonlySet<Node>): string[] {
+function renderStatement(text: string, statement: Node): string[] {
   const doc = blocksOf(docBefore(text, statement.start))
   const body = bodyOf(statement)
-  // Applications never call an interface that an adapter implements, and its library documents the members.
-  if (/^The (?:[\w ]+ interface|subset of .+) that .+ calls?\b/.test(doc[0] ?? '')) return doc
   if (body === undefined) return [fenced(plain(text.slice(statement.start, statement.end))), ...doc]
   const members = [...childrenOf(body, 'body'), ...childrenOf(body, 'members')]
     .filter((member) => member['computed'] !== true)
-    .map((member) => renderMember(text, member, options.has(member)))
-  if (childrenOf(body, 'body').some((member) => options.has(member)))
-    doc.push('See [Options](options.md) for the descriptions.')
+    .map((member) => renderMember(text, member))
   const header = plain(text.slice(statement.start, body.start).trim()).replace(/:$/, '')
   // A header without type parameters or a base type would only repeat the heading.
   const headers = /^interface \w+$/.test(header) ? [] : [fenced(header)]
@@ -81,18 +74,9 @@ function withoutExamples(text: string): string {
   return text.replaceAll(/@example[\s\S]*?(?=@defaultValue|\*\/)/g, (it) => it.replaceAll(/[^\n*]/g, ' '))
 }
 
-function renderEntry(
-  specifier: string,
-  declarations: readonly Declaration[],
-  rendered: Set<string>,
-): string[] {
+function renderEntry(specifier: string, declarations: readonly Declaration[]): string[] {
   const names = [...new Set(declarations.map(({ name }) => name))].sort(
     (a, b) => rankOf(a) - rankOf(b) || a.localeCompare(b, 'en'),
-  )
-  const options = new Set(
-    (specifier === 'ringspun' ? Object.keys(optionLists) : [])
-      .flatMap((list) => optionsOf(list, declarations))
-      .map(({ member }) => member),
   )
   const sections = names.flatMap((name) => {
     const namesakes = declarations.filter((it) => it.name === name)
@@ -101,23 +85,47 @@ function renderEntry(
       .flatMap(({ text, statements }) => {
         // The examples of the other types would repeat the programs in the guides.
         const source = name === 'Cluster' ? text : withoutExamples(text)
-        return statements.filter(isShown).flatMap((statement) => renderStatement(source, statement, options))
+        return statements.filter(isShown).flatMap((statement) => renderStatement(source, statement))
       })
       .join('\n\n')
-    // Several entry points may export the same declaration.
-    const isRepeated = rendered.has(body)
-    rendered.add(body)
-    return [`### ${name}`, isRepeated ? `See [above](#${name.toLowerCase()}).` : body]
+    return [`### ${name}`, body]
   })
   return [`## ${specifier}`, ...sections]
 }
 
-export function apiReference(): string {
-  const rendered = new Set<string>()
-  return [...entryPoints()]
-    .flatMap(([specifier, found]) => renderEntry(specifier, found, rendered))
-    .join('\n\n')
+function renderEntries(entries: Iterable<readonly [string, readonly Declaration[]]>): string {
+  return [...entries].flatMap(([specifier, found]) => renderEntry(specifier, found)).join('\n\n')
 }
+
+/** Renders every export, for the tests that must cover all options and defaults. */
+export const completeReference = (): string => renderEntries(entryPoints())
+
+/** Renders the exports that applications use directly. */
+export function apiReference(): string {
+  const optionTypes = Object.values(optionLists).flat()
+  return renderEntries(
+    Array.from(entryPoints(), ([specifier, found]) => {
+      const omitted = [...helperTypes, ...extensionTypes, ...(specifier === 'ringspun' ? optionTypes : [])]
+      return [specifier, found.filter(({ name }) => !omitted.includes(name))] as const
+    }),
+  )
+}
+
+const namesIn = (text: string): string[] => text.trim().split(/\s+/)
+
+/** Types that serve the compiler, that their name explains, or that only an adapter's library uses. */
+const helperTypes = namesIn(`
+  ByteStream CacheKey ClusterHandle Conflicts DataName ErrorCode ErrorDetails FieldOf IndexesOf Level Merge
+  Millis NodeId OpenedCluster OpenOptions TransactionChanges TransactionKey TransactionValues TransactionWrite
+  UntypedCache Answer BentocacheDriver BucketSource Durations ExpressRateLimitStore FastifyRateLimitStore
+  Headers Hits Item JobCluster KeyvStore NatsConnection NextCacheEntry NextCacheHandler
+  NextIncrementalCacheHandler NoConnection RateLimiterBatch RateLimiterClient SessionStore SetOptions
+  UndiciCacheKey UndiciCacheValue UndiciStore UnstorageDriver`)
+
+/** The types with which to implement a custom home or tier. */
+const extensionTypes = namesIn(`
+  Home HomeEntry HomeKey HomeMessages HomeNews HomeUsage HomeWatch Revision
+  Tier TierChange TierEntry TierSetOptions`)
 
 const advancedOptions = ['partitions', 'hash', 'gossipEveryMs', 'routing', 'clockEntries']
 

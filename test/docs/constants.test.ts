@@ -62,6 +62,7 @@ import {
 } from '../../dist/server/resp/parser.js'
 import { entryUnitsMin } from '../../dist/storage/buffer/pools.js'
 import { manualBytesMax } from '../../dist/storage/rocksdb/table-compactor.js'
+import { completeReference } from './api-page.js'
 import { textOf } from './pages.js'
 
 const sizes = { KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30 }
@@ -81,7 +82,7 @@ const cache = new CacheSettings({ options: noOptionsGiven } as never, 'cache', {
 
 test('every default in the API reference, other than 0, is the value in the code', () => {
   const stated: Record<string, number> = {}
-  for (const section of textOf('docs/reference/api.md').split('\n### ')) {
+  for (const section of completeReference().split('\n### ')) {
     for (const [, name, text] of section.matchAll(new RegExp(`^- \`(\\w+).* Default: ${figure}`, 'gm')))
       if (text !== '0') stated[`${section.split('\n', 1)[0]}.${name}`] = amountOf(text as string)
   }

@@ -80,26 +80,9 @@ async function helpOf(...command: string[]): Promise<string> {
 
 const textBlock = (text: string) => `\`\`\`text\n${text}\`\`\``
 
-/** Options that several commands describe in the same words. The reference describes each only once. */
-const commonOptions = ['--json', '--home FILE', '--cache', '--hex']
-
-/** Renders the help of every command. The options that many of them share are printed once. */
+/** Renders the overview of the commands, and the options with which they reach a cluster. */
 export async function commandReference(): Promise<string> {
-  const overview = await helpOf()
   const connection = /^ {2}--dir [\s\S]+?^ {2}--tls-key .+\n/m.exec(await helpOf('status'))?.[0]
   if (connection === undefined) throw new Error('the help of status lists no connection options')
-  const keysHelp = (await helpOf('keys')).split('\n')
-  const common = commonOptions.map((option) => {
-    const line = keysHelp.find((it) => it.startsWith(`  ${option} `))
-    if (line === undefined) throw new Error(`the help of keys does not list ${option}`)
-    return { option, line: `${line}\n` }
-  })
-  const sections = [textBlock(overview), '## Connection options', textBlock(connection)]
-  sections.push('## Other common options', textBlock(common.map(({ line }) => line).join('')))
-  for (const [, name = ''] of overview.matchAll(/^ {2}([\w-]+) {2}/gm)) {
-    let help = (await helpOf(name)).replace(connection, '  [CONNECTION OPTIONS]\n')
-    for (const { option, line } of common) help = help.replace(line, `  ${option}\n`)
-    sections.push(`## ${name}`, textBlock(help.replace(/^ {2}--help .+\n/m, '')))
-  }
-  return sections.join('\n\n')
+  return [textBlock(await helpOf()), '## Connection options', textBlock(connection)].join('\n\n')
 }

@@ -1,15 +1,15 @@
 // Checks that the life-cycle matrix has a row for every public method. The methods are read from the API
 // reference, which test/docs/readme.test.ts keeps equal to the package's type declarations.
 
-import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import { completeReference } from '../docs/api-page.js'
 import { rows } from './rows/all.mjs'
 
 /** The types whose methods the application implements, and the error class. */
 const notCalled = ['ByteStream', 'Home', 'HomeMessages', 'HomeWatch', 'Tier', 'RingspunError']
 
 function publicMethods(): string[] {
-  const reference = readFileSync(new URL('../../docs/reference/api.md', import.meta.url), 'utf8')
+  const reference = completeReference()
   const main = reference.split(/^## /m).find((section) => section.startsWith('ringspun\n')) as string
   return main.split(/^### /m).flatMap((section) => {
     const type = section.slice(0, section.indexOf('\n'))
