@@ -23,7 +23,7 @@ const sets = {
 }
 /** Further packages that these libraries or the programs need. */
 const others = ['fastify', '@fastify/cookie', 'react', 'react-dom', '@nats-io/transport-node'].map(pinned)
-const manual = ['adapters', 'jobs', 'jobs-integration']
+const manual = ['adapters', 'jobs']
   .map((page) => readFileSync(join(root, `docs/guides/${page}.md`), 'utf8'))
   .join('\n')
 const programs = [...manual.matchAll(/^```js\n([\s\S]+?)^```$/gm)].map(([, text]) => text)

@@ -1,4 +1,4 @@
-// Checks the NestJS recipe of docs/guides/jobs-integration.md against the real packages. For each supported
+// Checks the NestJS recipe of docs/guides/jobs.md against the real packages. For each supported
 // major version, it installs NestJS and the packed package into an empty folder, compiles the recipe with
 // scripts/package/consumer-nest-module.ts, and runs scripts/package/consumer-nest.mjs. No Redis client is
 // installed there. scripts/package/check-package.mjs runs it with the packed file: `node
@@ -28,7 +28,7 @@ const compilerOptions = {
   experimentalDecorators: true,
   emitDecoratorMetadata: true,
 }
-const page = readFileSync(join(root, 'docs/guides/jobs-integration.md'), 'utf8')
+const page = readFileSync(join(root, 'docs/guides/jobs.md'), 'utf8')
 const recipe = [...page.matchAll(/^```ts\n\/\/ (\S+)\n([\s\S]+?)^```$/gm)]
 const run = promisify(execFile)
 const temporary = mkdtempSync(join(tmpdir(), 'ringspun-nest-'))

@@ -161,6 +161,7 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
     ['up to # keys', limits.batchKeysMax],
     ['up to # entries', limits.batchKeysMax],
     ['at most # keys, or at most # keys', fewKeysMax, limits.narrowKeysMax],
+    ['their limit: # lists, with #', limits.automaticListsMax, limits.automaticListBytesMax],
     ['has made # narrow listings', narrowListingsMin],
   ],
   'docs/internals/listings.md': [
@@ -193,7 +194,7 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
     ['a ring of # segments', limits.invalidationSegmentsMax],
     ['of # bytes each', limits.invalidationSegmentBytes],
   ],
-  'docs/guides/jobs-integration.md': [['up to # queues', queuesMax]],
+  'docs/guides/jobs.md': [['up to # queues', queuesMax]],
   'docs/guides/ranges.md': [
     ['# by default and at most #, or # with', rangeLimit, limits.walkRowsMax, limits.listedKeysMax],
     ['the first # bytes', limits.indexedTextBytesMax],
@@ -209,7 +210,6 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
     ['up to # levels', limits.nestingMax],
     ['up to # properties', namesMax],
   ],
-  'docs/operations/containers.md': [['budget # per node', overhead]],
   'docs/operations/export.md': [
     ['all its siblings | #', limits.importRecordBytesMax],
     ['| # rows or #', limits.csvSampleRowsMax, limits.csvSampleBytesMax],
@@ -277,7 +277,7 @@ test.each(Object.entries(statements))('the figures in %s are those in the code',
 })
 
 test('the default sizes in a container are those that the code derives', () => {
-  const rows = figuresIn('docs/operations/containers.md', '| # | # | # |')
+  const rows = figuresIn('docs/reference/limits.md', '| # | # | # |')
   expect(rows).not.toEqual([])
   for (const [bytes, nodes = 0, perNode] of rows)
     expect([nodesDefault(undefined, 16, bytes), memoryDefault(nodes, undefined, bytes)]).toEqual([

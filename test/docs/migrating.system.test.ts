@@ -310,7 +310,7 @@ test('the replacement for a Redis list returns the item that was added', async (
 })
 
 test('the rows of the table for Bull 4 together process a job and schedule another', async () => {
-  const section = textOf('docs/guides/jobs-integration.md')
+  const section = textOf('docs/guides/jobs.md')
     .split('\n## ')
     .find((text) => text.startsWith('Coming from Bull 4'))
   const unused = new Map(rowsOf(section))
