@@ -2,7 +2,7 @@
 // range, so a single range deletion removes the list. It removes the header first, and a restart deletes any
 // entries that have no header.
 //
-//     'x' 0 (4 bytes) NUL              owner: format, two incarnations that maintain the lists, crc32
+//     'x' 0 (4 bytes) NUL              owner: format, two incarnations that maintain the lists, revision, crc32
 //     'x' number (4 bytes) NUL         header: bucket prefix, fields, partitions built so far, crc32
 //     'x' number (4 bytes) entry NUL   an entry (core/indexing/terms.ts): empty, or its expiry as an f64
 //
@@ -18,9 +18,15 @@ import type { Bounds } from './row-keys.js'
 import type { Row, RowKey, Write } from './store.js'
 
 /** Must change whenever an object would get a different entry. Lists in a different format are rebuilt. */
-const format = 2
-/** This format differs only in its key lists, which include the deleted keys of buckets with siblings. */
-export const formatWithTombstones = 1
+const format = 1
+/**
+ * Since 0.7.0, key lists omit the deleted keys of buckets with siblings. Earlier releases ignore this byte of
+ * the owner row, and remove it when they start. A new format would make a rollback rebuild every index.
+ */
+const revision = 1
+/** The key lists that transactions and snapshots wait for. Their buckets never have siblings. */
+const transactionPrefixes: readonly string[] = ['@commits\0', '@snapshots\0']
+const revisionAt = 17
 const writer = new Writer(256)
 const neverExpires = new Uint8Array(0)
 const entryAt = 5
@@ -103,42 +109,50 @@ function pastPrefix(bound: string): RowKey | undefined {
 
 // -- headers and owner ------------------------------------------------------------------------------------
 
-export function headerWrite({ id, prefix, fields, built, unusedSince }: ListHeader): Write {
+/** Whether a release before 0.7.0 may give this list other entries. */
+export function dependsOnRevision({ prefix, fields }: ListHeader): boolean {
+  return fields.length === 0 && !transactionPrefixes.includes(prefix)
+}
+
+export function headerWrite(header: ListHeader): Write {
+  const { id, prefix, fields, built, unusedSince } = header
+  // An earlier release takes such a list for unbuilt, and its build adds the entries of the deleted keys.
+  const progress = dependsOnRevision(header) ? { built: 0, builtInRevision: built } : { built }
   writer.reset()
-  writer.raw(Buffer.from(JSON.stringify({ id, prefix, fields, built, unusedSince })))
+  writer.raw(Buffer.from(JSON.stringify({ id, prefix, fields, ...progress, unusedSince })))
   return { row: headerRow(id), value: sealed(writer) }
 }
 
 /** Throws `Malformed` if the row is not an intact header. */
 export function decodeHeader({ row, value }: Row): ListHeader {
-  const header = JSON.parse(Buffer.from(unsealed(value)).toString()) as ListHeader
+  const text = Buffer.from(unsealed(value)).toString()
+  const { builtInRevision, ...header } = JSON.parse(text) as ListHeader & { builtInRevision?: number }
   if (row !== headerRow(header.id)) throw new Malformed('the header of a list is in the wrong row')
-  return header
+  return { ...header, built: builtInRevision ?? header.built }
 }
 
 /**
  * The owner row names the incarnations that keep the lists up to date. A node writes it before its meta row,
  * so it names the previous incarnation too.
  */
-export function ownerWrite(previous: Incarnation, present: Incarnation, listFormat: number = format): Write {
+export function ownerWrite(previous: Incarnation, present: Incarnation, hasRevision: boolean = true): Write {
   writer.reset()
-  writer.u8(listFormat)
+  writer.u8(format)
   writer.f64(previous)
   writer.f64(present)
+  if (hasRevision) writer.u8(revision)
   return { row: ownerRow, value: sealed(writer) }
 }
 
 /** Throws `Malformed` if the row is corrupt. */
 export function isOwner(value: Uint8Array, incarnation: Incarnation): boolean {
   const reader = new Reader(unsealed(value))
-  return (
-    [format, formatWithTombstones].includes(reader.u8()) && [reader.f64(), reader.f64()].includes(incarnation)
-  )
+  return reader.u8() === format && [reader.f64(), reader.f64()].includes(incarnation)
 }
 
-/** Whether the key lists must be rebuilt, given an owner row that `isOwner` has accepted. */
+/** Whether the lists that depend on the revision must be rebuilt. `isOwner` must have accepted the row. */
 export function hasOutdatedKeyLists(owner: Uint8Array): boolean {
-  return owner[0] === formatWithTombstones
+  return unsealed(owner)[revisionAt] !== revision
 }
 
 function unsealed(value: Uint8Array): Uint8Array {

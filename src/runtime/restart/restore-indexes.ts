@@ -14,6 +14,7 @@ import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import {
   allListRows,
   decodeHeader,
+  dependsOnRevision,
   hasOutdatedKeyLists,
   isHeaderRow,
   isOwner,
@@ -109,7 +110,7 @@ function readHeaders(
     try {
       const index = new Index(decodeHeader(row), true)
       index.isReady = index.built === sources.ring.partitions
-      if (sources.dropsKeyLists && index.fields.length === 0) dropped.push(id)
+      if (sources.dropsKeyLists && dependsOnRevision(index)) dropped.push(id)
       else indexes.push(index)
     } catch (failure) {
       onlyMalformed(failure)
