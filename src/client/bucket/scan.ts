@@ -126,7 +126,7 @@ async function firstPage<T, K extends keyof KeyTypes>(
   // Most partitions of a small bucket are empty, so a first page asks which ones have keys. Later pages
   // rarely run into an empty one.
   const live = await liveFrom(listing, 0, view.snapshot)
-  const page = await fillPage(listing, from, live, view, entriesOf)
+  const page = await fillPage(listing, from, live.isCounted ? live : undefined, view, entriesOf)
   if (live.partitions.size === 0 || view.isOutdated()) return page
   const fits = page.cursor === undefined && page.entries.length <= limit
   demandOf(core).noteScan(bucket.name, fits ? page.entries.length : Number.POSITIVE_INFINITY, live.keys)
@@ -189,6 +189,11 @@ interface LivePartitions {
   readonly keys: number
   /** The mean number of keys per non-empty partition, or undefined if it is unknown. */
   readonly density: number | undefined
+  /**
+   * False if no partition could be counted, as during a change of holder. A listing then counts again after its
+   * first response, instead of reading every empty partition.
+   */
+  readonly isCounted: boolean
 }
 
 export async function liveFrom(
@@ -208,6 +213,7 @@ export async function liveFrom(
     partitions: new Set(partitions.filter((partition) => partition >= first)),
     keys,
     density: live.length === 0 ? undefined : Math.max(1, keys / live.length),
+    isCounted: unknown.length < core.current.partitions - first,
   }
 }
 

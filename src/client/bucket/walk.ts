@@ -73,12 +73,12 @@ export async function* pagesOf(walk: Walk, step: LoopStep): AsyncGenerator<ScanR
 }
 
 async function* scannedPages(walk: Walk, step: LoopStep, progress: Progress): AsyncGenerator<ScanResponse> {
-  const { from, partitions } = await step(async (view) => {
+  let { from, partitions, isCounted } = await step(async (view) => {
     const start = view.hasTransactions ? { ...walk.from, begunAt: now() } : walk.from
-    if (walk.partitions !== undefined) return { from: start, partitions: walk.partitions }
+    if (walk.partitions !== undefined) return { from: start, partitions: walk.partitions, isCounted: true }
     const live = await liveFrom(walk, start.partition, view.snapshot)
     progress.bucketKeys = live.keys
-    return { from: start, partitions: [...live.partitions] }
+    return { from: start, partitions: [...live.partitions], isCounted: live.isCounted }
   })
   const inFlight: { readonly cursor: PartitionCursor; readonly response: Promise<ScanResponse> }[] = []
   const read = (cursor: PartitionCursor): void => {
@@ -97,6 +97,12 @@ async function* scannedPages(walk: Walk, step: LoopStep, progress: Progress): As
   for (let first = inFlight.shift(); first !== undefined; first = inFlight.shift()) {
     const page = await first.response
     const { rows, count, next } = page
+    if (!isCounted) {
+      const live = await step((view) => liveFrom(walk, from.partition + 1, view.snapshot))
+      partitions = [from.partition, ...live.partitions]
+      progress.bucketKeys = live.keys
+      isCounted = true
+    }
     width = bytesOf(rows) > limits.walkBytesMax ? 1 : Math.min(parallelMax, width * 2)
     if (next !== undefined) read({ ...first.cursor, after: next })
     while (inFlight.length < width && at < partitions.length) readNext()
