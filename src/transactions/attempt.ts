@@ -40,6 +40,8 @@ export class Attempt {
   readonly deadline: Millis
   /** True while a commit record may exist, or may still be written, without the owner knowing. */
   isInDoubt = false
+  /** The keys that had changed when the attempt tried to lock them. */
+  readonly changedKeys = new Set<Key>()
   private readonly id: string
   private readonly yieldsAt: Millis
   private readonly windowEnd: Millis
@@ -89,8 +91,10 @@ export class Attempt {
       if (error instanceof RingspunError && error.outcome === 'refused') this.locks.delete(key)
       throw error
     }
-    if (lock.context === undefined) this.locks.delete(key)
-    return lock.context !== undefined
+    if (lock.context !== undefined) return true
+    this.locks.delete(key)
+    this.changedKeys.add(key)
+    return false
   }
 
   /** Locks the keys concurrently, and waits for all responses even if one is a failure. */

@@ -37,9 +37,11 @@ export interface Quorums {
   readonly durability: Level
 }
 
-/** A first-come, first-served queue of the threads that write one key. It affects only fairness. */
+/** A first-come, first-served queue of the threads that write the same keys. It affects only fairness. */
 export interface Waitlist {
   readonly isContested: boolean
+  /** Makes the next wait include this key, which another writer has locked or changed. */
+  noteConflict(key: Key): void
   waitUntilFirst(isWanted: () => boolean): Promise<void>
   leave(): void
 }
@@ -76,6 +78,6 @@ export interface TransactionPorts {
   /** Marks a bucket as one that may contain lock versions. Returns undefined if it is marked already. */
   declare(bucket: string): Promise<void> | undefined
   hasIndexes(bucket: string): boolean
-  waitlistOf(key: Key): Waitlist | undefined
+  waitlistOf(keys: readonly Key[]): Waitlist | undefined
   count(event: TransactionEvent): void
 }

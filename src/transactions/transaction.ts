@@ -94,8 +94,7 @@ export class Transaction {
     const { transactions, call } = this
     const keys = call.keys()
     const ticket = transactions.mutex.join(keys)
-    const first = keys.reduce((least, key) => (key < least ? key : least))
-    this.waitlist = transactions.ports.waitlistOf(first)
+    this.waitlist = transactions.ports.waitlistOf(keys)
     transactions.running++
     let outcome: TransactionOutcome | undefined
     try {
@@ -144,6 +143,7 @@ export class Transaction {
         pauseMs = Math.min(2 * pauseMs, retryMsMax)
       }
       this.lostMs += transactions.ports.now() - triedAt
+      for (const key of this.attempt?.changedKeys ?? []) waitlist?.noteConflict(key)
       const finished = this.attempt?.finish()
       this.attempt = undefined
       if (finished !== undefined) await this.wait(finished, 'its keys to be unlocked')
@@ -204,7 +204,14 @@ export class Transaction {
     const first = await this.readAll(keys, (key) => this.readUnlocked(key))
     if (keys.length === 1) return first
     const second = await this.readAll(keys, (key) => this.transactions.keys.read(key, this.call.deadline))
-    return areSame(first, second) ? first : undefined
+    return this.areSame(keys, first, second) ? first : undefined
+  }
+
+  /** Also reports the keys that have changed to the waitlist. */
+  private areSame(keys: readonly Key[], first: Versions, second: Versions): boolean {
+    const changed = keys.filter((_, at) => !isSameVersion(first[at], second[at]))
+    for (const key of changed) this.waitlist?.noteConflict(key)
+    return changed.length === 0
   }
 
   private readAll(keys: readonly Key[], read: (key: Key) => Promise<StoredObject | undefined>) {
@@ -230,7 +237,7 @@ export class Transaction {
   /** Confirms the versions with linearizable reads, for a result that no lock confirms. */
   private async areCurrent(keys: readonly Key[], versions: Versions): Promise<boolean> {
     const current = await Promise.all(keys.map((key) => this.transactions.keys.read(key, this.call.deadline)))
-    return areSame(versions, current) && !this.isAnyCleared(keys)
+    return this.areSame(keys, versions, current) && !this.isAnyCleared(keys)
   }
 
   private async lockInOrder(keys: readonly Key[]): Promise<Versions | undefined> {
@@ -335,10 +342,6 @@ export class Transaction {
  */
 class Thrown {
   constructor(readonly cause: unknown) {}
-}
-
-function areSame(first: Versions, second: Versions): boolean {
-  return first.every((object, at) => isSameVersion(object, second[at]))
 }
 
 function inDoubt(error: unknown): RingspunError {

@@ -19,9 +19,9 @@ import { userKey } from '../arguments/keys.js'
 import { BucketKeys } from '../bucket/bucket-keys.js'
 import { countPartitions, partitionsFrom } from '../bucket/partition-counts.js'
 import { type FoundObject, readUnconfirmed } from '../bucket/read-object.js'
-import { UpdateWaitlist } from '../bucket/update-waitlist.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { unlessOvertaken } from './overtaken-write.js'
+import { TransactionWaitlist } from './waitlist.js'
 
 const byCore = new WeakMap<ClusterCore, Transactions>()
 
@@ -130,8 +130,8 @@ class ClientPorts implements TransactionPorts {
     return this.core.current.propertiesOf(bucket).indexes !== undefined
   }
 
-  waitlistOf(key: Key): Waitlist {
-    return new UpdateWaitlist(this.core.current.caches, this.hash(key))
+  waitlistOf(keys: readonly Key[]): Waitlist {
+    return new TransactionWaitlist(this.core, keys)
   }
 
   count(event: TransactionEvent): void {

@@ -1,0 +1,63 @@
+// A transaction's places in the waitlists of its keys (bucket/update-waitlist.ts). It queues for its first
+// key, and for the keys that others compete for, because transactions with different first keys may share one.
+//
+// Invariant: all its places have one arrival time, even under a new holder process. It therefore waits only
+// for earlier transactions, and a change of holder does not let later ones overtake it.
+
+import { getOrInsert } from '../../base/maps.js'
+import type { Key, Millis } from '../../base/units.js'
+import { now } from '../../runtime/threads/clock.js'
+import type { Waitlist } from '../../transactions/ports.js'
+import { UpdateWaitlist } from '../bucket/update-waitlist.js'
+import type { CacheTables } from '../cache/tables.js'
+import type { ClusterCore } from '../cluster/core.js'
+
+/** Each place takes a slot of the lease table, and a request if the thread is attached through the socket. */
+const placesMax = 4
+
+export class TransactionWaitlist implements Waitlist {
+  private readonly queuedKeys = new Set<Key>()
+  private readonly places = new Map<Key, UpdateWaitlist>()
+  /** The tables that hold the places. They are replaced when another process takes over the nodes. */
+  private tables: CacheTables | undefined
+  private arrivedAt: Millis | undefined
+
+  constructor(
+    private readonly core: ClusterCore,
+    private readonly keys: readonly Key[],
+  ) {
+    this.queuedKeys.add(keys.reduce((least, key) => (key < least ? key : least)))
+  }
+
+  get isContested(): boolean {
+    return this.keys.some((key) => this.waitlistOf(key).isContested)
+  }
+
+  noteConflict(key: Key): void {
+    if (this.queuedKeys.size < placesMax) this.queuedKeys.add(key)
+  }
+
+  async waitUntilFirst(isWanted: () => boolean): Promise<void> {
+    this.arrivedAt ??= now()
+    const isCurrent = (): boolean => this.tables === this.core.current.caches
+    do {
+      if (!isCurrent()) this.leave()
+      this.tables = this.core.current.caches
+      for (const key of this.keys) if (this.waitlistOf(key).isContested) this.noteConflict(key)
+      const places = [...this.queuedKeys].map((key) =>
+        getOrInsert(this.places, key, () => this.waitlistOf(key)),
+      )
+      await Promise.all(places.map((place) => place.waitUntilFirst(() => isCurrent() && isWanted())))
+    } while (!isCurrent() && isWanted())
+  }
+
+  leave(): void {
+    for (const place of this.places.values()) place.leave()
+    this.places.clear()
+  }
+
+  private waitlistOf(key: Key): UpdateWaitlist {
+    const { current } = this.core
+    return new UpdateWaitlist(current.caches, current.hash(key), this.arrivedAt)
+  }
+}
