@@ -24,7 +24,8 @@ phase_of() {
     # Eight nodes need both cores of a small machine.
     # A journey's commands have sessions of their own, so Linux would not give them priority over simulations.
     # A lesson's rebuild yields to requests, so it may not finish on a busy machine.
-    eight-cores | journeys | more-journeys | lessons) echo alone ;;
+    # PM2 and holder processes have their own sessions too, and a handover must fit into the default timeout.
+    eight-cores | journeys | more-journeys | lessons | upgrade | more-upgrades) echo alone ;;
     *) echo real-time ;;
   esac
 }
@@ -38,7 +39,7 @@ simulations() { VITEST_MAX_WORKERS=2 suite_on_node_24 "$@"; }
 # The same number as the first of `freshSeeds` in test/support/rotation.ts.
 fresh_seed() { echo $((RINGSPUN_ROTATION * 1000)); }
 chaos() { offline node scripts/chaos/main.mjs --short --seed "$(fresh_seed)" "$@"; }
-upgrades() { on_node_24 node scripts/upgrades/check-upgrades.mjs --timeout 30000 "$@"; }
+upgrades() { NODE_COMPILE_CACHE=$work/compiled on_node_24 node scripts/upgrades/check-upgrades.mjs "$@"; }
 model() { offline on_node_24 node scripts/model/main.mjs "$@"; }
 # Prints the lines of its input that are not among its arguments.
 except() { grep -vxFf <(printf '%s\n' "$@"); }
@@ -167,5 +168,6 @@ step_linearizable() {
 
 step_eight_cores() {
   RINGSPUN_CORES=8 check npm run test:journeys
-  check upgrades patch+cores layout+cores
+  # The eight nodes start on fewer real cores, which multiplies the pause of a handover.
+  check upgrades patch+cores layout+cores --timeout 30000
 }

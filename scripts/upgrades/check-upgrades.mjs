@@ -1,5 +1,6 @@
 // Upgrades and rolls back three workers under PM2, with traffic (shop.mjs, traffic.mjs). No request may
 // fail, except for the writes in flight when a holder is killed, and nothing acknowledged may be lost.
+// It prints the slowest request of each kind. Calls have the default timeout, so a busy machine needs --timeout.
 //
 //     node scripts/upgrades/check-upgrades.mjs [SCENARIO ...] [--commit HASH]... [--timeout MS]
 //
@@ -12,6 +13,7 @@
 
 import { execFile } from 'node:child_process'
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { rename, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -25,7 +27,6 @@ import {
   oldestCompatibleCommit,
   releases,
   root,
-  uninstall,
 } from './releases.mjs'
 import { Traffic, until } from './traffic.mjs'
 
@@ -59,6 +60,9 @@ async function startShop(app, modifiers) {
     exec_mode: 'cluster',
     instances: 3,
     wait_ready: true,
+    // PM2's instrumentation only slows the start of a worker.
+    pmx: false,
+    vizion: false,
     kill_timeout: 60_000,
     listen_timeout: 60_000,
     env: { SHOP: JSON.stringify(settings) },
@@ -68,8 +72,15 @@ async function startShop(app, modifiers) {
   return new Traffic(Number(readFileSync(join(app, 'port'), 'utf8')))
 }
 
-/** Installs a release, reloads the workers, and waits until the holder runs that release too. */
-async function deploy(app, traffic, modifiers, replacements, from) {
+/** Copies a release before the traffic starts, because that blocks the thread that times the requests. */
+function stage(replacements, from) {
+  const staged = mkdtempSync(join(home, 'release-'))
+  install(staged, replacements, from)
+  return staged
+}
+
+/** Installs a staged release, reloads the workers, and waits until the holder runs that release too. */
+async function deploy(app, traffic, modifiers, staged) {
   const holders = () => [
     ...readFileSync(join(app, 'data/processes/log'), 'utf8').matchAll(
       /holder process (\d+) is serving .* (\S+)$/gm,
@@ -87,11 +98,11 @@ async function deploy(app, traffic, modifiers, replacements, from) {
     )
     await sleep(1_000)
   }
-  if (modifiers.includes('absent')) {
-    uninstall(app)
-    await killHolder()
-  }
-  const { version } = JSON.parse(readFileSync(join(install(app, replacements, from), 'package.json'), 'utf8'))
+  const replaced = modifiers.includes('absent') ? 'node_modules' : 'node_modules/ringspun'
+  await rm(join(app, replaced), { recursive: true })
+  if (modifiers.includes('absent')) await killHolder()
+  await rename(join(staged, replaced), join(app, replaced))
+  const { version } = JSON.parse(readFileSync(join(app, 'node_modules/ringspun/package.json'), 'utf8'))
   if (modifiers.includes('kill')) await killHolder()
   writeFileSync(join(app, 'loops'), '')
   await pm2('reload', 'shop')
@@ -117,22 +128,32 @@ async function check(scenario, commit) {
   const old = commit === undefined ? root : buildCommit(commit, join(app, 'earlier'))
   const machine = modifiers.includes('cores') ? [fakeCores(cores)] : []
   install(app, machine, old)
+  const upgrade = stage([...machine, ...(releases[release] ?? [])], root)
+  const rollback = stage(machine, old)
+  const slowest = {}
   const traffic = await startShop(app, modifiers)
   try {
     await sleep(2_000)
-    await deploy(app, traffic, modifiers, [...machine, ...(releases[release] ?? [])], root)
-    await deploy(app, traffic, modifiers, machine, old)
+    await deploy(app, traffic, modifiers, upgrade)
+    slowest.upgrade = traffic.takeSlowest()
+    await deploy(app, traffic, modifiers, rollback)
   } finally {
     await traffic.stop()
   }
+  slowest.rollback = traffic.takeSlowest()
   await until(async () => (await traffic.losses()).length === 0)
   const problems = [...traffic.problems, ...(await traffic.losses())]
+  const { result: jobWaitMs } = await traffic.ask('jobWaitMs')
   await pm2('delete', 'shop')
-  const { requests, inDoubt, slowestMs } = traffic
-  const figures = `${requests} requests, ${inDoubt.length} indeterminate, slowest ${Math.round(slowestMs)} ms`
+  const { requests, inDoubt } = traffic
+  const figures = `${requests} requests, ${inDoubt.length} indeterminate, a job waited up to ${jobWaitMs} ms`
   console.log(
     `  ${problems.length === 0 ? 'ok   ' : 'FAIL '} ${scenario} ${commit ?? nextVersion}: ${figures}`,
   )
+  for (const [phase, byAction] of Object.entries(slowest)) {
+    const times = Object.entries(byAction).map(([action, ms]) => `${action} ${ms}`)
+    console.log(`        slowest in the ${phase}, in ms: ${times.sort().join(', ')}`)
+  }
   for (const problem of problems.slice(0, 10)) console.log(`        ${problem}`)
   if (problems.length === 0) return
   console.log(readFileSync(join(app, 'data/processes/log'), 'utf8').slice(-3_000))
@@ -140,7 +161,17 @@ async function check(scenario, commit) {
 }
 
 try {
-  await run('npm', ['install', '--no-audit', '--no-fund', '--prefix', join(home, 'tools'), pinned('pm2')])
+  await run('npm', [
+    'install',
+    '--no-audit',
+    '--no-fund',
+    '--prefer-offline',
+    '--prefix',
+    join(home, 'tools'),
+    pinned('pm2'),
+  ])
+  // Only the download needs extra certificates, which slow the start of every process.
+  env.NODE_EXTRA_CA_CERTS = undefined
   try {
     for (const scenario of positionals.length > 0 ? positionals : [...all, 'commit']) {
       if (!scenario.startsWith('commit')) await check(scenario)

@@ -54,7 +54,7 @@ function stopWorker(worker) {
 
 /** Returns the longest wait, from the start of the rolling restart until after the handover. */
 async function upgrade(app, release, traffic) {
-  traffic.slowestMs = 0
+  traffic.takeSlowest()
   for (const worker of Object.values(cluster.workers)) {
     await startWorker(app, release)
     await stopWorker(worker)
@@ -63,7 +63,7 @@ async function upgrade(app, release, traffic) {
   if (!(await until(() => log().includes(`with ringspun ${release.version}\n`))))
     traffic.problems.push(`no holder runs ${release.version}`)
   await sleep(3_000)
-  return Math.round(traffic.slowestMs)
+  return Math.max(...Object.values(traffic.takeSlowest()))
 }
 
 async function measure(build) {

@@ -18,9 +18,9 @@ const [map, set] = [visits.map('map'), visits.set('set')]
 const pages = cluster.cache('pages', { ttl: 600_000 })
 const { Queue, Worker } = withBackend(await bullmq(cluster))
 const queue = new Queue('mail', { connection, defaultJobOptions: { attempts: 5, removeOnComplete: true } })
-const worker = new Worker('mail', async ({ data }) => void (await jobs.put(String(data.id), true, waits)), {
-  connection,
-})
+const runJob = async ({ data, timestamp }) =>
+  void (await jobs.put(String(data.id), Date.now() - timestamp, waits))
+const worker = new Worker('mail', runJob, { connection })
 for (const each of [queue, worker]) each.on('error', (error) => console.error(error))
 
 async function idsIn(bucket) {
@@ -88,6 +88,12 @@ const actions = {
       map: Object.keys(await map.all(waits)).map(Number),
       set: (await set.all(waits)).map(Number),
     }
+  },
+  /** The longest time from adding a job to running it. */
+  async jobWaitMs() {
+    let longest = 0
+    for await (const { value } of jobs.entries(waits)) longest = Math.max(longest, value)
+    return longest
   },
   nodesUp: () => cluster.status().nodes.filter(({ state }) => state === 'up').length,
   sharesMemory: () => orders.getSync('0') !== undefined,

@@ -35,10 +35,10 @@ export async function until(isDone) {
 export class Traffic {
   problems = []
   requests = 0
-  slowestMs = 0
   /** The writes that were in flight at a kill, and failed as indeterminate. */
   inDoubt = []
   #acknowledged = Object.fromEntries(Object.keys(pausesMs).map((action) => [action, []]))
+  #slowestMs = {}
   #killedAt = Number.NEGATIVE_INFINITY
   #isOver = false
   #port
@@ -56,6 +56,13 @@ export class Traffic {
     })
   }
 
+  /** Returns the slowest request of each action since the last call, in milliseconds. */
+  takeSlowest() {
+    const slowest = this.#slowestMs
+    this.#slowestMs = {}
+    return slowest
+  }
+
   noteKill() {
     this.#killedAt = performance.now()
   }
@@ -64,7 +71,7 @@ export class Traffic {
     while (!this.#isOver) {
       const [id, sentAt] = [++this.requests, performance.now()]
       const { result, error } = await this.ask(action, id)
-      this.slowestMs = Math.max(this.slowestMs, performance.now() - sentAt)
+      this.#slowestMs[action] = Math.max(this.#slowestMs[action] ?? 0, Math.round(performance.now() - sentAt))
       // A worker keeps sending until the kernel has closed the holder's socket.
       const wasInFlight = sentAt < this.#killedAt + 1_000 && expected[action] === undefined
       if (error?.outcome === 'indeterminate' && wasInFlight) this.inDoubt.push(action)
