@@ -1,6 +1,6 @@
 // Upgrades and rolls back three workers under PM2, with traffic (shop.mjs, traffic.mjs). No request may
 // fail, except for the writes in flight when a holder is killed, and nothing acknowledged may be lost.
-// It prints the slowest request of each kind. Calls have the default timeout, so a busy machine needs --timeout.
+// It prints the slowest request of each kind. A busy machine needs a longer --timeout than the default.
 //
 //     node scripts/upgrades/check-upgrades.mjs [SCENARIO ...] [--commit HASH]... [--timeout MS]
 //

@@ -2,7 +2,7 @@
 // range, so a single range deletion removes the list. It removes the header first, and a restart deletes any
 // entries that have no header.
 //
-//     'x' 0 (4 bytes) NUL              owner: format, two incarnations that maintain the lists, revision, crc32
+//     'x' 0 (4 bytes) NUL              owner: format, two maintaining incarnations, revision, crc32
 //     'x' number (4 bytes) NUL         header: bucket prefix, fields, partitions built so far, crc32
 //     'x' number (4 bytes) entry NUL   an entry (core/indexing/terms.ts): empty, or its expiry as an f64
 //

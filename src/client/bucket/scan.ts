@@ -190,8 +190,8 @@ interface LivePartitions {
   /** The mean number of keys per non-empty partition, or undefined if it is unknown. */
   readonly density: number | undefined
   /**
-   * False if no partition could be counted, as during a change of holder. A listing then counts again after its
-   * first response, instead of reading every empty partition.
+   * False if no partition could be counted, as during a change of holder. A listing then counts again after
+   * its first response, instead of reading every empty partition.
    */
   readonly isCounted: boolean
 }

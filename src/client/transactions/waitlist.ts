@@ -1,5 +1,5 @@
 // A transaction's places in the waitlists of its keys (bucket/update-waitlist.ts). It queues for its first
-// key, and for the keys that others compete for, because transactions with different first keys may share one.
+// key, and for contended keys, because transactions with different first keys may share one.
 //
 // Invariant: all its places have one arrival time, even under a new holder process. It therefore waits only
 // for earlier transactions, and a change of holder does not let later ones overtake it.
