@@ -100,3 +100,8 @@ export function checkClients(folder: string): void {
   const reason = `the processes that share ${dir} use client protocol ${other}, but ringspun ${version} uses ${clientProtocol}`
   throw new RingspunError('holder-version', reason, { dir })
 }
+
+/** Whether any thread uses the directory, even if it has no holder at the moment. */
+export function hasClients(folder: string): boolean {
+  return protocolsInUse(folder).length > 0
+}

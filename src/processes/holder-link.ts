@@ -146,6 +146,7 @@ export class HolderLink implements HandleOwner {
     const target = this.target()
     if (!target.mayHold || this.handles.size === 0) return
     await replaceHolder(target, inviter).catch(({ message }: Error) => {
+      if (this.handles.size === 0) return
       this.hasFailedToHold = true
       this.opening.settings.log('error', `ringspun ${version} could not take over ${target.dir}: ${message}`)
     })
@@ -242,6 +243,7 @@ export class HolderLink implements HandleOwner {
     else {
       // The waiting requests were meant for the data of the previous cluster.
       log('warn', `${this.opening.given.dir} now contains a different cluster`)
+      last.client.core.current.caches.retire()
       last.end()
     }
     for (const handle of this.handles.keys()) handle.restoreDurability()
@@ -277,10 +279,13 @@ export class HolderLink implements HandleOwner {
       const isGone = !existsSync(folder)
       const what = isGone ? 'the directory was deleted or renamed' : 'requests are waiting'
       const text = `${given.dir} has no holder process, and ${what}: ${error.message}`
-      if (isGone)
+      if (isGone) {
+        // The fence file is gone too, so no successor could stop the reads.
+        last.client.status.fenceHolder()
         last.client.core.current.requests.refuseHeld(
           new RingspunError('storage-unavailable', text, { dir: given.dir }),
         )
+      }
       if (error.message !== lastLogged) settings.log('error', text)
       lastLogged = error.message
       this.isRetrying = true

@@ -56,7 +56,11 @@ export class HolderListener {
   private readonly ports = new Map<SocketPort, Route>()
   /** The connections of earlier releases that may start the next holder. */
   private readonly earlier = new Set<Socket>()
-  private folder = ''
+  /** For each process that may start a holder, the function that invites it to do so. */
+  private readonly invitations = new Map<SocketPort, () => void>()
+  /** True once this process looks for a successor. Even a server then yields the directory. */
+  private isLeaving = false
+  folder = ''
   private memory: OfferedMemory | undefined
   private cluster: LocalCluster | undefined
   private operator: Operator | undefined
@@ -125,6 +129,19 @@ export class HolderListener {
 
   /** Whether a process of an earlier release is connected to the open cluster. */
   readonly mayRollBack = (): boolean => this.cluster !== undefined && this.earlier.size > 0
+
+  readonly hasSuccessor = (): boolean => this.isAwaited
+
+  /**
+   * Invites every process to start a standby, because any of them may be blocked. The spawn lock admits one.
+   * Returns false if there is none to invite.
+   */
+  inviteAll(): boolean {
+    if (this.cluster === undefined || this.isAwaited) return false
+    this.isLeaving = true
+    for (const invite of this.invitations.values()) invite()
+    return this.invitations.size > 0
+  }
 
   /** Attaches the waiting processes, and all that connect later. */
   open(cluster: LocalCluster, log: (level: LogLevel, text: string) => void): void {
@@ -216,9 +233,9 @@ export class HolderListener {
 
   private yieldTo(socket: Socket): void {
     const onTakeover = this.events?.onTakeover
-    if (onTakeover === undefined) return refuse(socket, 'it is also a server')
+    if (onTakeover === undefined && !this.isLeaving) return refuse(socket, 'it is also a server')
     this.askToWait(socket)
-    onTakeover()
+    onTakeover?.()
   }
 
   private attach(socket: Socket, greeting: Greeting): void {
@@ -232,11 +249,13 @@ export class HolderListener {
     if (greeting.mayHold !== false) this.hasServedApplication = true
     port.once('close', () => {
       this.ports.delete(port)
+      this.invitations.delete(port)
       const leftAt = now()
       this.lingersUntil = Math.max(this.lingersUntil, leftAt + lingerMs)
       if (this.ports.size === 0) this.events?.onLastDetach(this.lingersUntil - leftAt)
     })
     const invite = () => this.isClosing || port.postMessage({ type: 'take-over' } satisfies ToAttached)
+    if (greeting.mayHold) this.invitations.set(port, invite)
     if (this.succession !== undefined)
       port.once('close', this.succession.add(greeting, invite, route === 'memory'))
     this.events?.onAttach()

@@ -3,8 +3,8 @@
 //
 // - On SIGTERM, it exits as soon as the last process has left, because service managers signal the
 //   application and its holder together.
-// - On SIGINT or a second SIGTERM, it shuts down gracefully at once, and the attached processes spawn a new
-//   holder.
+// - On SIGINT or `ringspun stop`, it shuts down gracefully once an attached process has a standby ready.
+// - On a second SIGTERM or SIGINT, it does so at once, and the attached processes spawn a new holder.
 
 import { writeSync } from 'node:fs'
 import { RingspunError } from '../base/errors.js'
@@ -23,7 +23,8 @@ import { clearTimeout, setTimeout, threadClock } from '../runtime/threads/clock.
 import { keepThread, type ReadyThread } from '../runtime/threads/ready-threads.js'
 import { processesDirectory } from '../storage/data-directory.js'
 import type { SharedClusterOptions } from './api.js'
-import { checkClients } from './client-marks.js'
+import { checkClients, hasClients } from './client-marks.js'
+import { awaitStandby, releaseDirectory } from './handover.js'
 import { HolderListener } from './holder-listener.js'
 import { openShared } from './open.js'
 import { offerCluster } from './serve-directory.js'
@@ -54,19 +55,21 @@ export async function holdDirectory(
     { deployment: () => deployment ?? deploymentId(), installedAt, hasFiles: areProgramsInstalled },
     threadClock,
   )
-  const listener = new HolderListener(
+  const listener: HolderListener = new HolderListener(
     {
       onAttach: () => shutdown.cancel(),
       onLastDetach: (lingerMs) =>
         shutdown.after(Math.min(lingerMs, limits.lingerMsMax), 'the last client process has left'),
       onTakeover: () => shutdown.now('another process is taking over the directory'),
-      stop: () => shutdown.now('ringspun stop'),
+      stop: () => shutdown.handOver('ringspun stop', listener),
     },
     succession,
   )
   process.on('SIGTERM', () => shutdown.whenLeft())
   process.on('SIGHUP', () => shutdown.whenLeft())
-  process.on('SIGINT', () => shutdown.now('SIGINT'))
+  process.on('SIGINT', () =>
+    shutdown.isHandingOver ? shutdown.now('SIGINT') : shutdown.handOver('SIGINT', listener),
+  )
   const log: NonNullable<ClusterOptions['log']> = (level, text) => {
     writeError(`${new Date().toISOString()} ${level} ${text}`)
     listener.log(level, text)
@@ -74,7 +77,12 @@ export async function holdDirectory(
   try {
     checkClients(processesDirectory(dir))
     const options = predecessor === undefined ? given : await standBy(dir, given, threads, predecessor, log)
+    const hasReaders = hasClients(processesDirectory(dir))
+    // The application may have exited while the standby was loading.
+    if (predecessor !== undefined && !hasReaders) return void report({ state: 'unneeded' })
     const hooks = {
+      hasReaders,
+      hasSuccessor: listener.hasSuccessor,
       locked: (path: string) => offerCluster(path, listener),
       mayRollBack: listener.mayRollBack,
       isHolder: true,
@@ -93,8 +101,7 @@ export async function holdDirectory(
   const reason = await Promise.race([shutdown.reason, cluster.directoryLost])
   if (typeof reason !== 'string') throw reason
   log('info', `${reason}: closing the cluster`)
-  listener.refuse()
-  await cluster.close().finally(() => listener.close())
+  await releaseDirectory(cluster, listener)
 }
 
 /** The entry point of a backup thread, which loads this program because it has all that the thread needs. */
@@ -121,8 +128,9 @@ function report(what: StartupReport): boolean {
 class Shutdown {
   now: (reason: string) => void = () => {}
   readonly reason = new Promise<string>((resolve) => {
-    this.now = resolve
+    this.now = (reason) => resolve(this.handoverReason ?? reason)
   })
+  private handoverReason: string | undefined
   private timer: NodeJS.Timeout | undefined
   private isStopping = false
   private isEmpty = true
@@ -131,6 +139,16 @@ class Shutdown {
     this.isEmpty = true
     clearTimeout(this.timer)
     this.timer = setTimeout(() => this.now(reason), this.isStopping ? 0 : ms)
+  }
+
+  get isHandingOver(): boolean {
+    return this.handoverReason !== undefined
+  }
+
+  handOver(reason: string, listener: HolderListener): void {
+    if (this.isHandingOver) return
+    this.handoverReason = reason
+    void awaitStandby(listener).then(() => this.now(reason))
   }
 
   cancel(): void {

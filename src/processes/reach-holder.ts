@@ -32,6 +32,7 @@ import { mappedMemories, obstacleTo } from './mapped-memories.js'
 import { SocketPort } from './socket-port.js'
 import { type HolderOptions, holderFailed, spawnHolder } from './spawn-holder.js'
 
+const spawnLockFile = 'begin'
 const pollMs: Millis = 15
 /** The longest time from spawning a holder until it listens, with a margin for busy machines. */
 const startupMsMax: Millis = 30_000
@@ -179,7 +180,7 @@ async function withSpawnLock<R>(
   tries: number,
   run: () => Promise<R>,
 ): Promise<R | undefined> {
-  const lock = lockFile(join(folder, 'begin'))
+  const lock = lockFile(join(folder, spawnLockFile))
   if (lock === undefined) {
     await sleep(threadClock, startupPollMs)
     if (tries % startupTriesMax > 0) return undefined
@@ -193,6 +194,16 @@ async function withSpawnLock<R>(
   } finally {
     unlockFile(lock)
   }
+}
+
+/** Whether a process holds the spawn lock. */
+export function isSpawning(folder: string): boolean {
+  const isHeld = () => {
+    const lock = lockFile(join(folder, spawnLockFile))
+    if (lock !== undefined) unlockFile(lock)
+    return lock === undefined
+  }
+  return attempt(isHeld) === true
 }
 
 /** Waits until no process has the directory open, or until `find` finds the holder. */

@@ -4,6 +4,8 @@
 import type { ClusterOptions } from '../client/api/api.js'
 import type { LocalCluster } from '../owner/cluster/cluster.js'
 import { openCluster } from '../owner/cluster/open-cluster.js'
+import { hasClients } from './client-marks.js'
+import { awaitStandby, releaseDirectory } from './handover.js'
 import { checkOpening, openHolderFolder } from './holder-folder.js'
 import { HolderListener } from './holder-listener.js'
 import { type OfferedMemory, offerMemories } from './mapped-memories.js'
@@ -33,8 +35,12 @@ export async function serveDirectory(
   })
   const cannotShare = (error: Error) => log('warn', `other processes cannot share ${dir}: ${error.message}`)
   const locked = (path: string) => offerCluster(path, listener).catch(cannotShare)
-  const open = () => openCluster(options, undefined, { locked, mayRollBack: listener.mayRollBack })
   let folder: string | undefined
+  const open = () => {
+    const { mayRollBack, hasSuccessor } = listener
+    const hasReaders = folder !== undefined && hasClients(folder)
+    return openCluster(options, undefined, { locked, mayRollBack, hasSuccessor, hasReaders })
+  }
   try {
     folder = openHolderFolder(dir)
   } catch (error) {
@@ -48,8 +54,8 @@ export async function serveDirectory(
   })
   listener.open(cluster, log)
   const close = async () => {
-    listener.refuse()
-    await cluster.close().finally(() => listener.close())
+    await awaitStandby(listener)
+    await releaseDirectory(cluster, listener)
   }
   return { cluster, stopped, close }
 }

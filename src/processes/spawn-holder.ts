@@ -27,7 +27,7 @@ export type HolderOptions = Omit<ClusterOptions, 'dir' | 'log' | 'routing' | 'ti
 
 /** The line that the holder writes to its standard output. */
 export type StartupReport =
-  | { readonly state: 'open' }
+  | { readonly state: 'open' | 'unneeded' }
   | {
       readonly state: 'failed'
       readonly code?: ErrorCode

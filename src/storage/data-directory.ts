@@ -16,7 +16,7 @@ import { join, resolve } from 'node:path'
 import { assert } from '../base/assert.js'
 import { RingspunError, withRemedy } from '../base/errors.js'
 import { limits } from '../base/limits.js'
-import { fenceLastHolder } from '../base/system/fence-file.js'
+import { fenceLastHolder, listFenceFiles } from '../base/system/fence-file.js'
 import type { NodeId } from '../base/units.js'
 import { damageFile } from './damage-record.js'
 import { makeDirectory } from './directories.js'
@@ -139,16 +139,20 @@ export interface DataDirectory {
   repair(): string[]
   /** Returns an error if the directory is no longer at its path. This process must then stop using it. */
   loss(): Promise<RingspunError | undefined>
+  /** Stops all reads of the previous holder's memory. Further calls do nothing. */
+  fencePredecessor(): void
   readonly isOpen: boolean
   close(): void
 }
 
+/** With `defersFence`, the caller must call `fencePredecessor` before any request reaches a node. */
 export function openDataDirectory(
   path: string,
   wanted: WantedLayout,
   version: string,
   nodesDefault = 3,
   features = featuresKnown,
+  defersFence = false,
 ): DataDirectory {
   const reader = { version, features }
   const dir = resolve(path)
@@ -158,13 +162,13 @@ export function openDataDirectory(
   const lock = takeLock(dir)
   try {
     const known = checkDirectory(dir, wanted, reader)
-    fenceOthers(dir)
+    const fencePredecessor = prepareFence(dir, defersFence && known !== undefined)
     const identity = known ?? newIdentity(wanted, version, nodesDefault)
     if (known === undefined) writeJson(join(dir, identityFile), identity, true)
     const hasBegun = readJson(dir, ringFile) !== undefined
     for (let node = 1; node <= identity.nodes; node++)
       runSteps(makeNodeDirectory(dir, identity, node, hasBegun))
-    return opened(dir, identity, known === undefined, lock, reader)
+    return opened(dir, identity, known === undefined, lock, reader, fencePredecessor)
   } catch (error) {
     unlockFile(lock)
     throw error
@@ -208,11 +212,23 @@ export function isDataDirectoryFree(path: string): boolean {
   return lock !== undefined
 }
 
-/** Prevents other processes from reading the memory left by the last process that had this directory open. */
-function fenceOthers(dir: string): void {
-  const path = processesDirectory(dir)
+/** Every holder that fails to open leaves a fence file behind, and only a fence removes them. */
+const fenceFilesMax = 8
+
+/** Lists the fence files before this process creates its own, and returns the function that fences them. */
+function prepareFence(dir: string, isDeferred: boolean): () => void {
+  let names = inProcessesDirectory(dir, listFenceFiles)
+  const fence = () => {
+    if (names.length > 0) inProcessesDirectory(dir, (path) => fenceLastHolder(path, names))
+    names = []
+  }
+  if (!isDeferred || names.length >= fenceFilesMax) fence()
+  return fence
+}
+
+function inProcessesDirectory<R>(dir: string, step: (path: string) => R): R {
   try {
-    fenceLastHolder(path)
+    return step(processesDirectory(dir))
   } catch (error) {
     throw invalid(dir, `cannot be taken over from the last process: ${(error as Error).message}`, error)
   }
@@ -308,6 +324,7 @@ function opened(
   created: boolean,
   lock: number,
   reader: Reader,
+  fencePredecessor: () => void,
 ): DataDirectory {
   let replacing: Promise<void> = Promise.resolve()
   const place = placeOf(dir, lock, join(dir, lockFileName), processesDirectory(dir))
@@ -354,6 +371,7 @@ function opened(
       return repairAll(dir, steps.identity)
     },
     loss: place.loss,
+    fencePredecessor,
     get isOpen() {
       return place.isOpen
     },

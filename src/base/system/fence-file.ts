@@ -68,13 +68,12 @@ export function removeFenceFile({ descriptor, path }: FenceFile): void {
 
 /**
  * Marks all incarnations of this data directory's previous holder process as dead. Call it after locking the
- * directory and before starting the first node. From then on, no other process reads the memory that the
- * previous holder left behind.
+ * directory and before making the first request. From then on, no other process reads the memory that the
+ * previous holder left behind. A caller that has its own fence file by now passes the earlier `names`.
  */
-export function fenceLastHolder(directory: string): void {
-  if (!existsSync(directory)) return
-  for (const name of readdirSync(directory)) {
-    if (!name.startsWith(prefix) || name === readersFile) continue
+export function fenceLastHolder(directory: string, names?: readonly string[]): void {
+  for (const name of listFenceFiles(directory)) {
+    if (names?.includes(name) === false) continue
     const path = join(directory, name)
     const file = openSync(path, 'r+')
     try {
@@ -86,6 +85,11 @@ export function fenceLastHolder(directory: string): void {
     // function.
     unlinkSync(path)
   }
+}
+
+export function listFenceFiles(directory: string): string[] {
+  const names = existsSync(directory) ? readdirSync(directory) : []
+  return names.filter((name) => name.startsWith(prefix) && name !== readersFile)
 }
 
 function fence(file: number): void {

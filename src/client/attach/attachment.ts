@@ -238,6 +238,7 @@ export class Attachment {
       table: new RequestTable(this.shared.requests),
       thread,
       isAttached: () => this.client.status.isAlive(thread, generation),
+      hasSuccessor: () => this.client.core.current.shared?.front?.isInTerm() === false,
       closing: () => outlivesOwner && this.hold(),
     })
   }
@@ -245,7 +246,6 @@ export class Attachment {
   /** Tells the owning thread that this one is reacting to its shutdown, and will detach by itself. */
   acknowledgeClosing(): void {
     this.published?.stayBusy(now() + closeMsMax)
-    this.client.core.current.caches.breaker.expect('handover')
   }
 
   private catchUp(): boolean {
@@ -377,9 +377,8 @@ export class Attachment {
     const { requests, caches } = this.client.core.current
     this.calls.hold()
     requests.hold()
-    caches.stopStoring()
+    caches.detach()
     this.client.closeFront()
-    caches.breaker.expect('failover')
   }
 
   /**
@@ -399,6 +398,8 @@ export class Attachment {
    */
   async loseNodes(): Promise<void> {
     await this.client.loop.settle(drainMsMax)
+    // The gateway would otherwise suspect the nodes, and stop reading the memory that they have left.
+    this.client.loop.stop()
     this.client.core.current.requests.abandonSent()
   }
 

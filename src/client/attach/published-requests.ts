@@ -12,6 +12,8 @@ interface PublishingPorts {
   readonly table: RequestTable
   readonly thread: NodeId
   readonly isAttached: () => boolean
+  /** Whether the next holder has adopted the memory, which it does long before it fences this thread. */
+  readonly hasSuccessor?: () => boolean
   /** Called before a request is sent to nodes that may have stopped while this thread was idle. */
   readonly closing: () => void
 }
@@ -31,8 +33,8 @@ export class PublishedRequests implements RequestObserver {
 
   /** A killed holder does not announce its exit, but its successor fences all of its threads. */
   checkNodes(): void {
-    const { table, isAttached, closing } = this.ports
-    if (table.isClosing || !isAttached()) closing()
+    const { table, isAttached, hasSuccessor, closing } = this.ports
+    if (table.isClosing || !isAttached() || hasSuccessor?.()) closing()
   }
 
   ended(slot: number): void {

@@ -1,23 +1,24 @@
 // Keeps one thread's caches from waiting for a node that hangs. When a wait is late, the breaker probes all
 // nodes, because they usually hang together. It opens for each node that stays silent, and closes at that
 // node's next response. A socket client also probes the holder process, which manages its leases.
+// Between two holders, the breaker opens for all nodes as soon as one call has waited briefly.
 //
 // Invariant: time is counted in timer ticks, so a pause of this thread counts as one tick at most.
 
 import type { RingspunError } from '../../base/errors.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { supervisorThread } from '../../core/protocol/address.js'
-import { clearInterval, setInterval } from '../../runtime/threads/clock.js'
+import { clearInterval, setImmediate, setInterval, setTimeout } from '../../runtime/threads/clock.js'
 
 /** The number under which the breaker tracks the holder process. */
 export const holder: NodeId = supervisorThread
 const tickMs: Millis = 100
 const lateMs: Millis = 500
-/**
- * How long a probe may go unanswered. Normally, the breaker opens just as the late read times out. It allows
- * for a change of holder, which would otherwise send every call to the database.
- */
-const silenceMsMax = { normal: 1_400, failover: 5_000, handover: 60_000 }
+/** How long a probe may go unanswered. The breaker opens just as the late read times out. */
+const silenceMsMax: Millis = 1_400
+const holderTickMs: Millis = 25
+/** Identifies the outage of all nodes between two holders. */
+const noHolder = -1
 
 /** A function for each node that sends it a request. */
 export type Probes = Map<NodeId, () => Promise<unknown>>
@@ -36,7 +37,9 @@ export class CircuitBreaker {
   private timer: NodeJS.Timeout | undefined
   private time: Millis = 0
   private probedAt: Millis = 0
-  private allowedMs: Millis = silenceMsMax.normal
+  /** Never returns to 'present', because the attachment to the next holder has its own breaker. */
+  private holderState: 'present' | 'left' | 'awaited' | 'bypassed' | 'replaced' = 'present'
+  private holderWaitMs: Millis = 0
 
   constructor(
     private readonly probes: () => Probes,
@@ -49,19 +52,51 @@ export class CircuitBreaker {
 
   /** Returns a number that identifies the node's current outage, if it has one. */
   outageOf(node: NodeId): number | undefined {
+    if (this.holderState === 'bypassed') return noHolder
     const silence = this.silent.get(node)
     return silence?.isOpen ? silence.since : undefined
   }
 
-  /** Called when the holder exits. The attachment to the next holder has its own breaker. */
-  expect(change: 'failover' | 'handover'): void {
-    this.allowedMs = Math.max(this.allowedMs, silenceMsMax[change])
+  /** Called when the holder exits. A call then waits up to `waitMs` for the next one. */
+  holderLeft(waitMs: Millis): void {
+    if (this.holderState !== 'present') return
+    this.holderState = 'left'
+    this.holderWaitMs = waitMs
+    this.awaitHolder()
+  }
+
+  /** Called when the waiting requests move to the next holder, which will answer them. */
+  holderReplaced(): void {
+    if (this.holderState !== 'present') this.holderState = 'replaced'
+  }
+
+  private awaitHolder(): void {
+    if (this.holderState !== 'left') return
+    const [oldest] = this.waits
+    if (oldest === undefined) return
+    this.holderState = 'awaited'
+    this.countDown(oldest, this.holderWaitMs)
+  }
+
+  private countDown(oldest: Wait, leftMs: Millis): void {
+    if (this.holderState !== 'awaited') return
+    if (!this.waits.has(oldest)) {
+      this.holderState = 'left'
+      this.awaitHolder()
+    } else if (leftMs > 0) {
+      // The event loop first reads the socket, where the next holder's welcome may be waiting.
+      setTimeout(() => setImmediate(() => this.countDown(oldest, leftMs - holderTickMs)), holderTickMs)
+    } else {
+      this.holderState = 'bypassed'
+      for (const wait of this.waits) wait.onOpen?.()
+    }
   }
 
   /** Notes that this thread waits for the node, until the returned function is called. */
   watch(node: NodeId, onOpen?: () => void): () => void {
     const wait = { node, since: this.time, onOpen }
     this.waits.add(wait)
+    this.awaitHolder()
     this.timer ??= setInterval(() => this.tick(), tickMs).unref()
     return () => this.waits.delete(wait)
   }
@@ -81,15 +116,17 @@ export class CircuitBreaker {
   }
 
   responded(node: NodeId): void {
-    if (this.isOpen(node)) this.log('info', `the caches of this thread use ${nameOf(node)} again`)
+    if (this.silent.get(node)?.isOpen) this.log('info', `the caches of this thread use ${nameOf(node)} again`)
     this.silent.delete(node)
     if (node !== holder) this.responded(holder)
   }
 
   private tick(): void {
+    // The nodes are not to blame for a change of holder.
+    if (this.holderState !== 'present') return clearInterval(this.timer)
     this.time += tickMs
     for (const [node, silence] of this.silent) {
-      if (silence.isOpen || this.time - silence.since < this.allowedMs) continue
+      if (silence.isOpen || this.time - silence.since < silenceMsMax) continue
       silence.isOpen = true
       const text = `${nameOf(node)} is not responding. Until it does, the caches of this thread call their loaders without waiting for it, and do not store the results`
       this.log('warn', text)

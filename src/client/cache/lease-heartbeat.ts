@@ -62,7 +62,8 @@ export async function outwaitLease(
   const timer = setInterval(check, heartbeatMs)
   // The call that has started the load has not joined it yet.
   void Promise.resolve().then(check)
-  const unwatch = breaker.watch(node)
+  // Between holders, the other thread cannot store its result.
+  const unwatch = breaker.watch(node, () => tables.isDetached && wait.abort('stuck'))
   await leases.wait(lease, wait.signal)
   unwatch()
   clearInterval(timer)

@@ -90,6 +90,15 @@ export function abortedCall(signal: AbortSignal | undefined): RingspunError {
   return new RingspunError('aborted', 'the signal of the call was aborted', {}, signal?.reason)
 }
 
+/** Resolves like `work`, or to undefined as soon as the signal is aborted. */
+export function unlessAborted<R>(work: Promise<R>, signal: AbortSignal | undefined): Promise<R | undefined> {
+  if (signal === undefined) return work
+  return new Promise((resolve, reject) => {
+    void work.then(resolve, reject).then(onAbort(signal, () => resolve(undefined)))
+    if (signal.aborted) resolve(undefined)
+  })
+}
+
 /** Resolves like `work`, and rejects as soon as the signal is aborted. */
 export function untilAborted<R>(work: Promise<R>, signal: AbortSignal | undefined): Promise<R> {
   return signal === undefined ? work : within(work, { signal, aborted: () => abortedCall(signal) })

@@ -58,6 +58,10 @@ export interface DirectoryHooks {
   readonly unlocking?: (dir: string) => void
   /** Whether a process of an earlier release is connected, and might open the directory next. */
   readonly mayRollBack?: () => boolean
+  /** True if other processes may be reading the previous holder's memory, and should do so while this opens. */
+  readonly hasReaders?: boolean
+  /** Whether another process waits to open the directory, and will then fence the readers of this memory. */
+  readonly hasSuccessor?: () => boolean
   /** True in a holder process, which writes only on behalf of the attached processes. */
   readonly isHolder?: boolean
 }
@@ -292,6 +296,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     try {
       const warnings = fitToMembers(this.catalog, remainingNodeCount(this.ring))
       for (const warning of warnings) this.settings.log('warn', warning)
+      if (warnings.length > 0) this.directory?.fencePredecessor()
       // A node that catches up must know all the replicas.
       this.quorums.load()
       await this.nodes.start(isNewRing, acceptsLoss)
@@ -299,11 +304,8 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       if (this.hooks.isHolder) await this.nodes.nodeSettings.promoteInherited()
       // A cluster must open on a full disk too. The next open then lowers the same buckets.
       if (warnings.length > 0) await this.catalog.queue.run(this.catalog.save()).catch(() => {})
-      await this.quorums.start()
-      await this.managed.start()
-      this.nodes.membership.resume()
-      this.housekeeping.startSweeping()
-      await this.home?.start(transitMsOf(this.settings.reapAfterMs))
+      if (this.home === undefined) await this.beginRequests()
+      else await this.home.start(transitMsOf(this.settings.reapAfterMs), () => this.beginRequests())
       await this.nodes.departedHints?.start()
       if (this.settings.threads !== 0 && isPoolShared()) this.catalog.queue.bypass = this.bypass
     } catch (error) {
@@ -311,6 +313,15 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       await within(this.abandon(), { ms: abandonMsMax })
       throw error
     }
+  }
+
+  /** Recovery has changed no value. Every step of `start` that makes a request must follow this fence. */
+  private async beginRequests(): Promise<void> {
+    this.directory?.fencePredecessor()
+    await this.quorums.start()
+    await this.managed.start()
+    this.nodes.membership.resume()
+    this.housekeeping.startSweeping()
   }
 
   protected useBucket(name: string, properties: Given): void {
@@ -375,7 +386,8 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     this.housekeeping.close()
     // 2. Let all threads finish their calls. Replication closes after the writes that the home must receive.
     const { home } = this
-    const isHandover = this.hooks.isHolder === true && this.attached.hasProcesses
+    const { hasProcesses } = this.attached
+    const isHandover = this.hooks.isHolder === true && hasProcesses
     const detached = this.attached.close(closeMsMax)
     const closeHome = async () => {
       await detached
@@ -389,7 +401,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     await this.catalog.queue.drained()
     try {
       // 3. Flush and stop the nodes.
-      const errors = await this.machine.drainAll(() => !this.hasLostDirectory, cleanupDeadline)
+      const errors = await this.machine.drainAll(() => !this.hasLostDirectory, cleanupDeadline, hasProcesses)
       if (errors.length === 0) return
       const reason = `${errors.length} of the nodes could not close their store: ${errors[0]?.message}`
       throw new RingspunError('storage-failed', reason, { nodes: errors.length }, errors[0])
@@ -398,6 +410,8 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       this.client.stop()
       await this.housekeeping.noteQuietBuckets()
       await this.bypass.stop()
+      // A directory that stays closed may be replaced, and its fence file would then never be written.
+      if (this.hasLostDirectory || !this.hooks.hasSuccessor?.()) this.machine.status.fenceHolder()
       if (this.directory !== undefined) this.hooks.unlocking?.(this.directory.path)
       this.directory?.close()
       this.nodes.releaseMemory()
@@ -421,7 +435,9 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     this.housekeeping.abandon()
     void this.attached.close(0, error?.message)
     this.core.current.requests.close(error)
-    await this.machine.destroyAll()
+    const destroyed = this.machine.destroyAll()
+    this.machine.status.fenceHolder()
+    await destroyed
     this.client.stop()
     this.directory?.close()
   }

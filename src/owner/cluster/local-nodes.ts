@@ -182,6 +182,7 @@ export class LocalNodes {
       experiment,
       connect: (wire: Wire) => client().transport.connect(wire),
       joined,
+      fencePredecessor: () => directory?.fencePredecessor(),
     }
     return new Machine(shared, options, events)
   }
@@ -218,6 +219,8 @@ export class LocalNodes {
   }
 
   private beginChange(owners: Uint16Array): void {
+    // Gossip can start a change while the cluster is opening.
+    this.ports.directory?.fencePredecessor()
     const copies = this.catalog.replicasMax()
     this.notify('claimant', { type: 'change-owners', owners: Array.from(owners), copies })
   }

@@ -93,7 +93,7 @@ export async function openCluster(
   const directory =
     requested.dir === undefined
       ? undefined
-      : openDataDirectory(requested.dir, wanted, version, requested.nodes)
+      : openDataDirectory(requested.dir, wanted, version, requested.nodes, undefined, hooks.hasReaders)
   try {
     for (const concern of directory?.concerns ?? []) requested.log('warn', concern)
     const identity = directory?.identity
@@ -118,6 +118,8 @@ export async function openCluster(
         hash: identity?.hash ?? settings.hash ?? 'halfsip',
         seed: identity?.seed ?? [randomBytes(4).readUInt32LE(0), randomBytes(4).readUInt32LE(0)],
       })
+    // The nodes may delete surplus replicas, which the previous holder's clients would take for missing keys.
+    if (found !== undefined && ring.copies < found.ring.copies) directory?.fencePredecessor()
     const history = found?.history ?? foundingHistory(nodes)
     const ringState = { ring, history, settled: found?.settled ?? history, lastCopies: found?.ring.copies }
     const id = identity?.id ?? randomBytes(8).toString('hex')

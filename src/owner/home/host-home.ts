@@ -135,8 +135,11 @@ export class HostHome implements HomeLink {
     if (this.readyBuckets !== undefined) this.publishState()
   }
 
-  /** Resolves when this host has joined the home. The home only needs to be reachable the first time. */
-  async start(transitMsMax: Millis): Promise<void> {
+  /**
+   * Resolves when this host has joined the home. The home only needs to be reachable the first time.
+   * `beforeRequests` runs after the wait for a known home, and before the first request to the nodes.
+   */
+  async start(transitMsMax: Millis, beforeRequests: () => Promise<void>): Promise<void> {
     const { directory, log, settings } = this
     const { cluster, copies } = this.served as Served
     const { name: _name, ...given } = settings
@@ -162,6 +165,11 @@ export class HostHome implements HomeLink {
       copies,
       () => this.publishState(),
     )
+    await replicator.rejoin()
+    await beforeRequests().catch(async (error: unknown) => {
+      await replicator.close()
+      throw error
+    })
     this.decider = decider
     this.replicator = replicator
     const { secret } = await replicator.start()

@@ -36,8 +36,10 @@ const longChain = 128
 
 /** The thread's view of the nodes (shared/shared-reads.ts). */
 export interface NodeView {
-  /** Returns the ring, unless it is changing or this thread is no longer attached. */
+  /** Returns the ring, unless it is changing or the holder has been fenced. */
   settledRing(): Ring | undefined
+  /** True if this thread had been detached at the last `settledRing`. It may then only read. */
+  readonly isDetached?: boolean
   isCut(node: NodeId): boolean
   /** Whether this thread has the object buffer that the node uses, or that its next incarnation will. */
   hasCurrentBuffer(node: NodeId): boolean
@@ -85,7 +87,16 @@ export class FrontClient {
 
   /** Until it has adopted the ring, a node handles messages without draining. */
   private hasAdopted(node: NodeId, { epoch }: Ring): boolean {
-    return this.memory.peek(nodeAt(node) + nodeWord.epoch) === epoch + 1
+    return this.memory.peek(nodeAt(node) + nodeWord.epoch) === epoch + 1 || this.hadAdopted(node, epoch)
+  }
+
+  /** Lets the threads of the previous holder read while the next one starts its nodes. */
+  private hadAdopted(node: NodeId, epoch: number): boolean {
+    const { memory } = this
+    const at = nodeAt(node)
+    return (
+      memory.load(at + nodeWord.lastTerm) > this.term && memory.load(at + nodeWord.lastEpoch) === epoch + 1
+    )
   }
 
   /** The primary may be dead or catching up, because no other node takes the key's writes. */
@@ -104,7 +115,7 @@ export class FrontClient {
   write(key: KeyWords, value: Uint8Array | undefined, expires: Millis, mayWrite: () => boolean): FrontWrite {
     const { memory, logs, slots } = this
     const ring = this.isReadOnly ? undefined : this.route(key.hash)
-    if (ring === undefined) return 'declined'
+    if (ring === undefined || this.view.isDetached) return 'declined'
     const { node } = this
     const { logUnits } = memory.shape
     const units = recordUnits(key.length, value === undefined ? 0 : value.length)
@@ -147,17 +158,18 @@ export class FrontClient {
     if (value !== undefined) memory.writeBytes(at * 4 + valueByte(length), value)
   }
 
-  private isInTerm(): boolean {
+  /** False once another holder has taken the front over. */
+  isInTerm(): boolean {
     return this.memory.load(termWord) === this.term
   }
 
   private isStillSettled(ring: Ring): boolean {
-    return this.view.settledRing() === ring
+    return this.view.settledRing() === ring && !this.view.isDetached
   }
 
   /** Whether a write for this hash would go to the front, if there is room. */
   accepts(hash: number): boolean {
-    return !this.isReadOnly && this.route(hash) !== undefined
+    return !this.isReadOnly && this.route(hash) !== undefined && !this.view.isDetached
   }
 
   /** Makes a load that has stopped just before storing this key check its lease again. */
@@ -167,7 +179,7 @@ export class FrontClient {
 
   requestDrain(node: NodeId): void {
     this.memory.store(nodeAt(node) + nodeWord.isRequested, 1)
-    this.ports.wake(node)
+    if (!this.isReadOnly) this.ports.wake(node)
   }
 
   /** Asks the nodes to drain, if this thread has written since the last call. */

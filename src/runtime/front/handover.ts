@@ -11,10 +11,21 @@ import { FrontSlots } from './slots.js'
 
 /** Call this before any node or client of the new holder uses the front. */
 export function beginTerm(memory: FrontMemory): void {
-  memory.add(termWord, 1)
-  // No thread reads a node's buffer until that node has verified it, and has started.
-  for (let node = 1; node <= limits.nodesMax; node++) memory.store(nodeAt(node) + nodeWord.epoch, 0)
+  const ended = memory.add(termWord, 1)
+  for (let node = 1; node <= limits.nodesMax; node++) {
+    const at = nodeAt(node)
+    const epoch = memory.load(at + nodeWord.epoch)
+    if (epoch === 0) continue
+    memory.store(at + nodeWord.lastEpoch, epoch)
+    memory.store(at + nodeWord.lastTerm, ended + 1)
+    // No thread of the new term reads a node's buffer until that node has verified it, and has started.
+    memory.store(at + nodeWord.epoch, 0)
+  }
   forEachSlot(memory, (slots, slot) => slots.touch(slot))
+}
+
+export function isInherited(memory: FrontMemory): boolean {
+  return memory.load(termWord) > 0
 }
 
 /** Turns all records into deletes, if their keys may have changed under a holder that did not see them. */

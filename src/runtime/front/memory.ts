@@ -28,6 +28,9 @@ export const nodeWord = {
   isRequested: 1,
   /** Incremented whenever the node drains, which shows that it is running. */
   progress: 2,
+  /** The value of `epoch` at the end of the last term in which the node ran, and that term plus 1. */
+  lastEpoch: 3,
+  lastTerm: 4,
 } as const
 
 export const recordWord = {

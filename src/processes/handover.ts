@@ -1,0 +1,34 @@
+// The steps of a planned handover that need no pause. The process that runs the nodes keeps serving while a
+// standby (standby.ts) loads, and while the nodes flush.
+//
+// Invariant: both steps have a time limit and may fail, because the shutdown is correct without them.
+
+import type { Millis } from '../base/units.js'
+import type { LocalCluster } from '../owner/cluster/cluster.js'
+import { now } from '../runtime/threads/clock.js'
+import { pollUntil } from '../runtime/threads/poll-until.js'
+import { within } from '../runtime/threads/within.js'
+import type { HolderListener } from './holder-listener.js'
+import { isSpawning } from './reach-holder.js'
+
+const standbyMsMax: Millis = 10_000
+/** The wait ends at the first check that finds no standby, because all processes are blocked or have failed. */
+const checkEveryMs: Millis = 1_000
+const flushMsMax: Millis = 5_000
+
+/** Resolves when a standby has asked for the directory, or when none is to be expected. */
+export async function awaitStandby(listener: HolderListener): Promise<void> {
+  if (!listener.inviteAll()) return
+  const isOver = () => listener.hasSuccessor() || !listener.isUsed
+  for (const until = now() + standbyMsMax; now() < until; )
+    if ((await pollUntil(isOver, checkEveryMs)) || !isSpawning(listener.folder)) return
+}
+
+/** Closes the cluster, and then the connections of the processes that wait for the directory. */
+export async function releaseDirectory(cluster: LocalCluster, listener: HolderListener): Promise<void> {
+  // The shutdown would write the same rows, but while all writes wait.
+  if (listener.isUsed && listener.hasSuccessor())
+    await within(cluster.admin.flush(), { ms: flushMsMax }).catch(() => {})
+  listener.refuse()
+  await cluster.close().finally(() => listener.close())
+}
