@@ -51,6 +51,8 @@ interface Node extends Thread {
 
 interface Holder {
   isReady: boolean
+  /** Set by a successor whose nodes already run, before it attaches its first client. */
+  isFenced?: boolean
   readonly leases: Map<KeyWords, Operation>
 }
 
@@ -97,6 +99,7 @@ export class FrontModel {
   private readonly nodes = [1, 2].map((number) => ({ number, isNode: true }) as Node)
   private readonly successor: Thread = { number: 0 }
   private holder: Holder = { isReady: true, leases: new Map() }
+  private readonly predecessors: Holder[] = []
   private ring = ringOf(1, 1, false)
   /** Incremented by each new ring and each new object buffer. From then on, entries may be missing. */
   private era = 0
@@ -208,6 +211,7 @@ export class FrontModel {
       this.era++
     } else if (this.happens('handover')) {
       const holder = { isReady: false, leases: new Map() }
+      this.predecessors.push(this.holder)
       this.holder = holder
       this.messages = []
       for (const client of this.clients) client.isWaiting = false
@@ -223,7 +227,8 @@ export class FrontModel {
 
   private attach(client: Client): void {
     const { memory, holder } = this
-    const isSettled = () => client.ring === this.ring && !this.ring.change && holder === this.holder
+    for (const earlier of this.predecessors.splice(0)) earlier.isFenced = true
+    const isSettled = () => client.ring === this.ring && !this.ring.change && !holder.isFenced
     const view = {
       settledRing: () => memory.observe(() => (isSettled() ? this.ring : undefined)),
       isCut: () => false,
@@ -254,7 +259,7 @@ export class FrontModel {
     const { slots } = front
     const { era, owner } = this
     const slot = slots.slotOf(key.hash)
-    const known = client.holder === this.holder ? decoded.get(key) : undefined
+    const known = client.holder.isFenced ? undefined : decoded.get(key)
     const isCurrent = () =>
       known?.object === undefined
         ? slots.versionOf(slot) === known?.version

@@ -45,14 +45,22 @@ test('the breaker stays closed for a busy node that answers other requests', asy
   expect(log).not.toHaveBeenCalled()
 })
 
-test('the breaker stays closed during a handover, unless no holder takes over for a minute', async () => {
-  const { breaker, pass } = waitingBreaker()
-  breaker.expect('handover')
-  breaker.expect('failover')
-  await pass(60_000)
+test('between two holders, the breaker opens for all nodes once a call has waited, and blames none', async () => {
+  const { breaker, log, pass, read } = waitingBreaker()
+  breaker.holderLeft(25)
+  await pass(2_000)
   expect(breaker.isOpen(1)).toBe(false)
-  await pass(1_000)
-  expect(breaker.isOpen(1)).toBe(true)
+  expect([await read, breaker.isOpen(1), breaker.isOpen(2)]).toEqual([undefined, true, true])
+  expect(log).not.toHaveBeenCalled()
+})
+
+test('a read that has moved to the next holder waits for its response', async () => {
+  const [moved, other] = [waitingBreaker(), waitingBreaker()]
+  for (const { breaker } of [moved, other]) breaker.holderLeft(25)
+  moved.breaker.holderReplaced()
+  await other.read
+  moved.resume()
+  expect(await moved.read).toBe('response')
 })
 
 test("a pause of the breaker's own thread does not count as the node's silence", async () => {

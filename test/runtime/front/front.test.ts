@@ -51,7 +51,7 @@ function open() {
   const client = new FrontClient(view, { memory, thread: 70, wake: (node) => woken.push(node) })
   const write = (key: KeyWords, mayWrite = () => true) =>
     client.write(key, Buffer.from('value'), 1_800_000_000_123, mayWrite)
-  return { memory, drain, start, client, write, stored, woken, listed }
+  return { memory, view, drain, start, client, write, stored, woken, listed }
 }
 
 test('a node that does not drain fills only its own share of the logs, and is woken once per log', () => {
@@ -90,18 +90,31 @@ test('writers take the lowest free log, and a locked one is freed only in the te
 })
 
 test('the next holder keeps the records unless it voids them, and shuts out a write in progress', () => {
-  const { memory, start, client, write } = open()
+  const { memory, view, start, write } = open()
   write(keys[0])
   const duringHandover = () => {
     beginTerm(memory)
     return true
   }
   expect(write(keys[1], duringHandover)).toBe('declined')
+  const client = new FrontClient(view, { memory, thread: 70, wake: () => {} })
   expect(client.read(keys[0])).toBe(bypassed)
   start(1)
   expect([client.read(keys[0]), client.read(keys[1])]).toEqual([inFront, absent])
   voidAllRecords(memory)
   expect(client.read(keys[0])).toBe(absent)
+})
+
+test('a detached thread writes nothing, and reads on while successors start and fail', () => {
+  const { memory, view, client, write } = open()
+  write(keys[0])
+  Object.assign(view, { isDetached: true })
+  expect(write(keys[1])).toBe('declined')
+  beginTerm(memory)
+  const withoutNodes = new FrontClient(view, { memory, thread: 71, wake: () => {} })
+  beginTerm(memory)
+  expect([client.read(keys[0]), client.read(keys[1])]).toEqual([inFront, absent])
+  expect(withoutNodes.read(keys[0])).toBe(bypassed)
 })
 
 test('an object buffer that is replaced is retired, and readers are told to check their view', () => {
