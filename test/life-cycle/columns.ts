@@ -60,13 +60,15 @@ function closing(who: 'caller' | 'owner', hasSpareHandle = false): Column {
   }
 }
 
-function holderSignal(signal: 'SIGINT' | 'SIGKILL'): Column {
+function holderSignal(signal: 'SIGTERM' | 'SIGKILL'): Column {
   return {
     waves: around,
     modes: withHolder,
     tolerates: ({ wave }) => (signal === 'SIGKILL' && wave !== 'last' ? lossCodes : []),
     async run(trial, deployment) {
       await trial.suspend()
+      // This makes SIGTERM shut the holder down at once. SIGINT would let the calls end while a standby loads.
+      if (signal === 'SIGTERM') process.kill(deployment.holder, 'SIGHUP')
       await trial.interrupt('signal', deployment.holder, signal)
       await trial.carryOn()
       await trial.finish()
@@ -178,7 +180,7 @@ export const columns: Readonly<Record<string, Column>> = {
   'a close': closing('caller'),
   'a close of one of two handles': { ...closing('caller', true), modes: withHolder },
   'a close by the owning thread': { ...closing('owner'), modes: ['attached thread'] },
-  'a graceful handover': holderSignal('SIGINT'),
+  'a graceful handover': holderSignal('SIGTERM'),
   'a killed holder': holderSignal('SIGKILL'),
   'an abort or a timeout while the nodes stall': {
     waves: ['suspended', 'aborted', 'timed', 'during'],

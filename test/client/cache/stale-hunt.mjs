@@ -311,8 +311,10 @@ async function huntInProcesses(random) {
     send('SIGSTOP')()
     return Promise.all([writer.forget(0), pause(3_000).then(send('SIGCONT'))])
   }
-  const exits = memory ? ['SIGINT', 'SIGKILL'] : ['SIGKILL', 'SIGKILL', 'SIGKILL']
-  await change(writer, [suspend, ...exits.map(send)])
+  // Unlike SIGINT, these two signals do not let the changes continue while a standby loads.
+  const stop = () => send('SIGHUP')() && send('SIGTERM')()
+  const kill = send('SIGKILL')
+  await change(writer, [suspend, ...(memory ? [stop, kill] : [kill, kill, kill])])
   looker.send([stopAt, 1])
   const [found] = await once(looker, 'message')
   await cluster.close()
