@@ -1,0 +1,136 @@
+// Tests the reads and cache calls of a process while its holder is being replaced.
+
+import { execFileSync } from 'node:child_process'
+import { renameSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { attempt } from '../../dist/base/system/attempt.js'
+import { Cluster } from '../../dist/index.js'
+import { isSpawning, stopHolder } from '../../dist/processes/reach-holder.js'
+import { openDataDirectory } from '../../dist/storage/data-directory.js'
+import { temporary, until } from '../runtime/threads/cluster-helpers.js'
+import { holderOf, sharedDirectory } from './members.js'
+
+const shape = { nodes: 1, threads: 0, partitions: 8, memory: 16 << 20, timeout: 60_000 }
+
+async function open(memory?: 'socket') {
+  const dir = sharedDirectory()
+  const cluster = await Cluster.open({ ...shape, dir, shared: { lingerMs: 0, memory }, log: () => {} })
+  onTestFinished(() => cluster.close())
+  const [bucket, cache] = [cluster.bucket('rows'), cluster.cache('pages', { ttl: 600_000 })]
+  await Promise.all([bucket.put('key', 'row'), cache.set('key', 'page', { tags: ['tag'] })])
+  if (memory === undefined) await until('memory is readable', () => bucket.getSync('key') !== undefined)
+  const read = () => [bucket.getSync('key')?.value, cache.peek('key')?.value]
+  return { dir, cluster, bucket, cache, read, caches: cluster.core.current.caches }
+}
+
+/** Kills the holder, and locks the directory like a successor before this thread can spawn one. */
+function seize(dir: string, defersFence = true) {
+  process.kill(holderOf(dir), 'SIGKILL')
+  for (const end = Date.now() + 30_000; Date.now() < end; ) {
+    const directory = attempt(() => openDataDirectory(dir, {}, '0.7.0', 1, undefined, defersFence))
+    if (directory !== undefined) {
+      onTestFinished(() => void (directory.isOpen && directory.close()))
+      return directory
+    }
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5)
+  }
+  throw new Error('the directory is still locked')
+}
+
+/** Returns a loader whose runs end when the test says so. */
+function gatedLoader() {
+  const runs: ((value: string) => void)[] = []
+  const load = () => new Promise<string>((resolve) => runs.push(resolve))
+  return { runs, load, started: (count: number) => until('the loader runs', () => runs.length === count) }
+}
+
+describe.runIf(process.platform === 'linux')('between two holders', () => {
+  test('reads continue until the fence, after which an invalidation waits for the next holder', async () => {
+    const { dir, bucket, cache, read, caches } = await open()
+    const directory = seize(dir)
+    await until('the thread has noticed', () => caches.isDetached)
+    expect([...read(), (await bucket.get('key')).value]).toEqual(['row', 'page', 'row'])
+    directory.fencePredecessor()
+    expect(read()).toEqual([undefined, undefined])
+    const acknowledged = vi.fn()
+    const invalidated = cache.invalidate('tag', 'gone').then(acknowledged)
+    expect(await cache.getOrSet('key', () => 'loaded')).toBe('loaded')
+    expect(acknowledged).not.toHaveBeenCalled()
+    directory.close()
+    await invalidated
+    expect(await cache.get('key')).toBeUndefined()
+  })
+
+  test('a stop starts a standby first, and hits continue until it has adopted the memory', async () => {
+    const { dir, cluster, cache, caches } = await open()
+    const { front } = cluster.core.current.shared
+    const seen = new Set<string>()
+    const detach = vi.spyOn(caches.breaker, 'holderLeft').mockImplementation(() => {
+      seen.add(isSpawning(join(dir, 'processes')) ? 'standby' : 'no standby')
+      detach.mockRestore()
+    })
+    const timer = setInterval(() => {
+      if (cache.peek('key') === undefined && (!caches.status.isSuperseded || front.isInTerm()))
+        seen.add('miss')
+    }, 1)
+    onTestFinished(() => clearInterval(timer))
+    await stopHolder(dir)
+    await until('the thread has reattached', () => caches.retirement.signal.aborted)
+    expect([...seen]).toEqual(['standby'])
+  })
+
+  test('reads stop at once if a process opens the directory without sharing it', async () => {
+    const { dir, read } = await open()
+    seize(dir, false)
+    expect(read()).toEqual([undefined, undefined])
+  })
+
+  test('reads stop if the holder shuts down without a successor', async () => {
+    const { dir, read } = await open()
+    const program = fileURLToPath(new URL('../../dist/cli/main.cjs', import.meta.url))
+    execFileSync(process.execPath, [program, 'stop', '--dir', dir])
+    expect(read()).toEqual([undefined, undefined])
+  })
+
+  test('reads stop if the directory is renamed', async () => {
+    const { dir, read } = await open()
+    seize(dir).close()
+    renameSync(dir, join(temporary(), 'moved'))
+    await until('nothing is readable', () => read().every((value) => value === undefined))
+  })
+
+  test("a tier's notification hides an entry at once", async () => {
+    const { dir, cache, caches } = await open()
+    seize(dir)
+    await until('the thread has noticed', () => caches.isDetached)
+    void cache.keyChanged('key', false)
+    expect(cache.peek('key')).toBeUndefined()
+  })
+
+  test.each([undefined, 'socket'] as const)(
+    'a key has one loader at a time, which serves only the calls that preceded it (memory: %s)',
+    async (memory) => {
+      const { dir, cache, caches } = await open(memory)
+      const { runs, load, started } = gatedLoader()
+      const joined = (count: number) => until('the calls have joined', () => cache.stats().joined === count)
+      const first = cache.getOrSet('new', load)
+      await started(1)
+      const directory = seize(dir)
+      await until('the thread has noticed', () => caches.isDetached)
+      const later = [cache.getOrSet('new', load), cache.getOrSetMany(['new'], async () => [await load()])]
+      await joined(2)
+      expect(runs).toHaveLength(1)
+      runs[0]('first')
+      await started(2)
+      const last = cache.getOrSet('new', () => 'last')
+      await joined(3)
+      directory.close()
+      expect(await last).toBe('last')
+      runs[1]('second')
+      expect(await Promise.all([first, ...later])).toEqual(['first', 'second', ['second']])
+      await expect.poll(() => cache.get('new'), { timeout: 30_000 }).toBe('last')
+    },
+  )
+})
