@@ -12,7 +12,7 @@ import type { HolderListener } from './holder-listener.js'
 import { isSpawning } from './reach-holder.js'
 
 const standbyMsMax: Millis = 10_000
-/** The wait ends at the first check that finds no standby, because all processes are blocked or have failed. */
+/** The wait ends at the first check that finds no standby, as when all processes are blocked. */
 const checkEveryMs: Millis = 1_000
 const flushMsMax: Millis = 5_000
 

@@ -16,7 +16,7 @@ import { join, resolve } from 'node:path'
 import { assert } from '../base/assert.js'
 import { RingspunError, withRemedy } from '../base/errors.js'
 import { limits } from '../base/limits.js'
-import { fenceLastHolder, listFenceFiles } from '../base/system/fence-file.js'
+import { prepareFence } from '../base/system/fence-file.js'
 import type { NodeId } from '../base/units.js'
 import { damageFile } from './damage-record.js'
 import { makeDirectory } from './directories.js'
@@ -162,7 +162,7 @@ export function openDataDirectory(
   const lock = takeLock(dir)
   try {
     const known = checkDirectory(dir, wanted, reader)
-    const fencePredecessor = prepareFence(dir, defersFence && known !== undefined)
+    const fencePredecessor = fenceOf(dir, defersFence && known !== undefined)
     const identity = known ?? newIdentity(wanted, version, nodesDefault)
     if (known === undefined) writeJson(join(dir, identityFile), identity, true)
     const hasBegun = readJson(dir, ringFile) !== undefined
@@ -212,23 +212,15 @@ export function isDataDirectoryFree(path: string): boolean {
   return lock !== undefined
 }
 
-/** Every holder that fails to open leaves a fence file behind, and only a fence removes them. */
-const fenceFilesMax = 8
-
-/** Lists the fence files before this process creates its own, and returns the function that fences them. */
-function prepareFence(dir: string, isDeferred: boolean): () => void {
-  let names = inProcessesDirectory(dir, listFenceFiles)
-  const fence = () => {
-    if (names.length > 0) inProcessesDirectory(dir, (path) => fenceLastHolder(path, names))
-    names = []
-  }
-  if (!isDeferred || names.length >= fenceFilesMax) fence()
-  return fence
+/** Returns the function that stops all reads of the memory that the directory's last process has left. */
+function fenceOf(dir: string, isDeferred: boolean): () => void {
+  const fence = takingOver(dir, () => prepareFence(processesDirectory(dir), isDeferred))
+  return () => takingOver(dir, fence)
 }
 
-function inProcessesDirectory<R>(dir: string, step: (path: string) => R): R {
+function takingOver<R>(dir: string, step: () => R): R {
   try {
-    return step(processesDirectory(dir))
+    return step()
   } catch (error) {
     throw invalid(dir, `cannot be taken over from the last process: ${(error as Error).message}`, error)
   }

@@ -67,7 +67,7 @@ function holderSignal(signal: 'SIGTERM' | 'SIGKILL'): Column {
     tolerates: ({ wave }) => (signal === 'SIGKILL' && wave !== 'last' ? lossCodes : []),
     async run(trial, deployment) {
       await trial.suspend()
-      // This makes SIGTERM shut the holder down at once. SIGINT would let the calls end while a standby loads.
+      // SIGTERM then stops the holder at once. SIGINT would let the calls end while a standby loads.
       if (signal === 'SIGTERM') process.kill(deployment.holder, 'SIGHUP')
       await trial.interrupt('signal', deployment.holder, signal)
       await trial.carryOn()

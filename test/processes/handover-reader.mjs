@@ -1,5 +1,5 @@
-// A reader of handover-reads.long.test.ts. `floors` has the oldest version that each key may still have, first
-// for the bucket and then for the cache. An odd version is a value, and an even one a removal.
+// A reader of handover-reads.long.test.ts. `floors` has the oldest version that each key may still have,
+// first for the bucket and then for the cache. An odd version is a value, and an even one a removal.
 //
 // While `control[0]` is 1, a blocking reader does not yield to its event loop, so only the fence can stop it.
 

@@ -87,7 +87,21 @@ export function fenceLastHolder(directory: string, names?: readonly string[]): v
   }
 }
 
-export function listFenceFiles(directory: string): string[] {
+/** Every holder that fails to open leaves a fence file behind, and only a fence removes them. */
+const fenceFilesMax = 8
+
+/** Lists the fence files before this process creates its own, and returns the function that fences them. */
+export function prepareFence(directory: string, isDeferred: boolean): () => void {
+  let names = listFenceFiles(directory)
+  const fenceListed = () => {
+    if (names.length > 0) fenceLastHolder(directory, names)
+    names = []
+  }
+  if (!isDeferred || names.length >= fenceFilesMax) fenceListed()
+  return fenceListed
+}
+
+function listFenceFiles(directory: string): string[] {
   const names = existsSync(directory) ? readdirSync(directory) : []
   return names.filter((name) => name.startsWith(prefix) && name !== readersFile)
 }

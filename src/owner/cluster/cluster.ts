@@ -58,7 +58,7 @@ export interface DirectoryHooks {
   readonly unlocking?: (dir: string) => void
   /** Whether a process of an earlier release is connected, and might open the directory next. */
   readonly mayRollBack?: () => boolean
-  /** True if other processes may be reading the previous holder's memory, and should do so while this opens. */
+  /** True if other processes should keep reading the previous holder's memory during recovery. */
   readonly hasReaders?: boolean
   /** Whether another process waits to open the directory, and will then fence the readers of this memory. */
   readonly hasSuccessor?: () => boolean
