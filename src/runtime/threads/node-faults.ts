@@ -2,16 +2,26 @@
 
 import { RingspunError } from '../../base/errors.js'
 import { blockThread } from '../../base/system/block-thread.js'
-import { setImmediate } from './clock.js'
+import { runtime } from '../../base/system/node-process.js'
+import { queueMicrotask, setImmediate } from './clock.js'
 import type { NodeControl } from './control.js'
 
 type Faults = Pick<NodeControl, 'stall' | 'crash' | 'exhaust'>
+
+/**
+ * Runs a function after the microtasks that send the response to a control call, but before the node's next
+ * turn, which could serve the caller's next request. This relies on the order of Node's own task queues.
+ */
+function afterResponse(run: () => void): void {
+  if (runtime === 'node') queueMicrotask(() => process.nextTick(run))
+  else setImmediate(run)
+}
 
 /** Each fault starts after the call has returned. An idle cluster would overlook a short stall. */
 export const faults = (endIdle: () => void): Faults => ({
   stall: async (ms) => {
     endIdle()
-    setImmediate(() => blockThread(ms))
+    afterResponse(() => blockThread(ms))
   },
   exhaust: async () => {
     setImmediate(() => {
