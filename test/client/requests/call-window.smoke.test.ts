@@ -9,6 +9,18 @@ import { openSmall } from '../helpers.js'
 const times = (count: number, call) => Array.from({ length: count }, (_, at) => call(at))
 const block = (ms: number) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
 
+/** Leaves no room in the window for calls, until the returned function is called. */
+function occupy(cluster): () => void {
+  const { window } = cluster.core.current.requests.calls
+  const hasBytes = vi.spyOn(window, 'hasBytes').mockReturnValue(false)
+  const enter = window.enter.bind(window)
+  vi.spyOn(window, 'enter').mockImplementation((ticket, goesFirst) => {
+    ticket.message.weight = exemptMax + 1
+    enter(ticket, goesFirst)
+  })
+  return () => hasBytes.mockRestore()
+}
+
 test.each([
   ['updates', exemptMax + windowInitial],
   ['transactions', (exemptMax + windowInitial) / 4],
@@ -47,10 +59,12 @@ test.each([
         return allStarted
       }),
     )
-    const unused = vi.fn()
-    const late = update('late', unused, { timeout: 1 }).catch((error) => error)
     expect((await Promise.all(calls)).every(({ written }) => written)).toBe(true)
-    expect([(await late).outcome, unused.mock.calls]).toEqual(['refused', []])
+    const vacate = occupy(cluster)
+    const unused = vi.fn()
+    const late = await update('late', unused, { timeout: 1 }).catch((error) => error)
+    expect([late.outcome, unused.mock.calls]).toEqual(['refused', []])
+    vacate()
     await cluster.close()
     await expect.poll(() => cluster.core.current.requests.calls.window.isEmpty).toBe(true)
   },
