@@ -150,7 +150,7 @@ describe('an overload', () => {
     expect(burst.every(isSent)).toBe(true)
   })
 
-  test('sends no request with less than a quarter of its timeout left, however busy it keeps the thread', () => {
+  test('sends no request too late for its fixed deadline, however busy it keeps the thread', () => {
     const { state, calls, serve, block } = start()
     for (let round = 0; round < 40; round++) {
       calls(500, elastic)
@@ -158,7 +158,7 @@ describe('an overload', () => {
       serve(128)
     }
     const refusedAt = state.shed.find(({ shedAfterMs }) => shedAfterMs === 0).begunAt
-    expect(longestWait(state.sent.filter(({ sentAt }) => sentAt > refusedAt))).toBeLessThanOrEqual(3_750)
+    expect(longestWait(state.sent.filter(({ sentAt }) => sentAt > refusedAt))).toBeLessThanOrEqual(4_500)
   })
 
   test('is not over while its queue is short only because of recent refusals', () => {
@@ -216,6 +216,14 @@ describe('a pause of the thread', () => {
     const { deadline } = call()
     block(1_000)
     pass(4_000)
+    expect(deadline.blockedMs(state.now)).toBe(0)
+  })
+
+  test('is not named as the cause during an overload', () => {
+    const { state, calls, call, serve, pass, block } = start()
+    pass(7_000, () => calls(8, elastic) && serve(4))
+    const { deadline } = call({ timeout: 60_000 })
+    block(1_000)
     expect(deadline.blockedMs(state.now)).toBe(0)
   })
 
