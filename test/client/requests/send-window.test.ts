@@ -146,6 +146,22 @@ test('one pause of the nodes does not count as their usual latency', () => {
   expect(state.shed).toHaveLength(0)
 })
 
+test.each([
+  [[1_000], true],
+  [[1_000, 1_000], false],
+])('after round trips of %j ms in a queue, two seconds are enough for a request: %s', (trips, isEnough) => {
+  const { state, call, serve, pass } = start()
+  call()
+  serve(1)
+  for (const ms of trips) {
+    call()
+    pass(ms)
+    serve(1)
+  }
+  const { place } = call()
+  expect(place.lane.canFinish(place, state.now + 3_000)).toBe(isEnough)
+})
+
 test('a steady latency that fills most of the timeout still lets new requests be tried', () => {
   const { calls, call, serve, answerAfter, answer, pass } = start()
   calls(500, { timeout: 60_000 })
@@ -231,6 +247,37 @@ test('stuck requests stop counting once much later ones of their lane have been 
   pass(100)
   answer((request) => !stuck.has(request))
   expect(state.inFlight.length).toBeGreaterThanOrEqual(2 * windowInitial)
+})
+
+test('old requests keep counting while late responses show a queue at their node', () => {
+  const { calls, serve, answer, pass } = start()
+  const queued = calls(150)
+  serve(1)
+  pass(1_100)
+  const [quick] = calls(1)
+  serve(1)
+  answer((request) => request === quick)
+  expect(queued.at(-1).place?.state).toBe('sent')
+})
+
+test('a silent lane sends no probe that cannot finish, and keeps it waiting', () => {
+  const { calls, call, serve, pass } = start()
+  for (const ms of [0, 1_000, 1_000]) {
+    call()
+    pass(ms)
+    serve(1)
+  }
+  calls(windowInitial)
+  const late = call({ timeout: 300 })
+  pass(200)
+  expect(late.place?.state).toBe('waiting')
+})
+
+test('no lane is stalled while all are silent, as they are with cold nodes', () => {
+  const { window, calls, pass } = start()
+  for (const bucket of ['a', 'b']) calls(500, { bucket })
+  pass(500)
+  expect(window.stalledLanes).toBe(0)
 })
 
 test('quick responses of two coordinators do not let requests pile up at a slow third one', () => {
