@@ -146,7 +146,10 @@ class UpdateBatch {
       if (isUnchecked) this.deliver(step, this.tokenOf(base.context, base))
       else if (steps.push(step) === 1) closesAt = now() + gatherMsMax
     }
-    if (steps.length > 0) await this.write(steps, base)
+    if (steps.length === 0) return
+    // The write needs a place again, or new functions would keep starting faster than the nodes can store.
+    if (this.ticket.hasYielded) await this.ticket.enter()
+    await this.write(steps, base)
   }
 
   /** Whether this host's copy is current. An update that writes nothing has no put to check that. */

@@ -5,18 +5,15 @@
 // Invariant: a call that holds a lock never waits here.
 
 import type { RingspunError } from '../../base/errors.js'
-import type { Millis } from '../../base/units.js'
-import { clearTimeout, now, queueMicrotask, setTimeout } from '../../runtime/threads/clock.js'
+import { now, queueMicrotask } from '../../runtime/threads/clock.js'
 import type { Meter } from './meter.js'
+import { pace } from './pace.js'
 import { ShedRequests } from './shed-requests.js'
 import { Ticker } from './ticker.js'
 import type { Deadline } from './window/deadline.js'
 import type { Place, WholeCall, WindowedRequest } from './window/lane.js'
 import { PauseClock } from './window/pause-clock.js'
 import { SendWindow } from './window/send-window.js'
-
-/** A function that takes longer gives up its call's place. It may be waiting for another call. */
-const functionMsMax: Millis = 10
 
 export class CallWindow {
   readonly window: SendWindow<CallTicket>
@@ -55,7 +52,8 @@ export class CallTicket implements WindowedRequest {
   isExempt = false
   resolve: (() => void) | undefined
   reject: ((error: unknown) => void) | undefined
-  private hasEntered = false
+  /** True if the call gave up its place for its function, and needs another one before it writes. */
+  hasYielded = false
 
   constructor(
     private readonly calls: CallWindow,
@@ -75,8 +73,8 @@ export class CallTicket implements WindowedRequest {
   /** Returns undefined if the call may go ahead at once. One that has given up its place goes first. */
   enter(): Promise<void> | undefined {
     if (this.isAdmitted) return undefined
-    this.calls.window.enter(this, this.hasEntered)
-    this.hasEntered = true
+    this.calls.window.enter(this, this.hasYielded)
+    this.hasYielded = false
     if (this.place !== undefined) this.calls.ticker.start()
     if (this.isAdmitted) return undefined
     return new Promise((resolve, reject) => {
@@ -85,15 +83,28 @@ export class CallTicket implements WindowedRequest {
     })
   }
 
-  /** Waits for the application's function, and gives up the place if that is slow. */
+  /**
+   * Waits for the application's function, and gives up the place if the event loop turns first. A function
+   * that waits puts no load on the nodes, and it may be waiting for another call.
+   */
   awaitFunction<R>(returned: Promise<R>): Promise<R> {
     if (this.place === undefined) return returned
-    const timer = setTimeout(() => this.leave(false), functionMsMax)
-    return returned.finally(() => clearTimeout(timer))
+    let hasReturned = false
+    const onReturned = (): void => {
+      hasReturned = true
+    }
+    returned.then(onReturned, onReturned)
+    void pace.nextTurn().then(() => {
+      if (hasReturned) return
+      this.leave(false)
+      this.hasYielded = true
+    })
+    return returned
   }
 
   /** Only a call that has written shows how long the nodes take. */
   leave(hasWritten: boolean): void {
+    this.hasYielded = false
     if (hasWritten) this.calls.window.answered(this, true)
     else this.calls.window.movedOn(this)
     this.calls.window.leave(this)

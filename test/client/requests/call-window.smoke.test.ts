@@ -48,6 +48,7 @@ test.each([
     expect(endedBefore.at(-1)).toBeGreaterThan(0)
     // The limit starts over, as it does after a quiet second.
     cluster.core.current.requests.calls.window.limit.requests = windowInitial
+    const enter = vi.spyOn(cluster.core.current.requests.calls.window, 'enter')
     let started = 0
     let release = (_values: number[]) => {}
     const allStarted = new Promise((resolve) => {
@@ -60,6 +61,9 @@ test.each([
       }),
     )
     expect((await Promise.all(calls)).every(({ written }) => written)).toBe(true)
+    // A call that has made room takes a place again before it writes.
+    expect(enter.mock.calls.some(([, goesFirst]) => goesFirst)).toBe(true)
+    enter.mockRestore()
     const vacate = occupy(cluster)
     const unused = vi.fn()
     const late = await update('late', unused, { timeout: 1 }).catch((error) => error)
