@@ -4,6 +4,7 @@
 
 import { join } from 'node:path'
 import { type ErrorCode, type ErrorDetails, RingspunError } from '../../base/errors.js'
+import { limits } from '../../base/limits.js'
 import type { Millis } from '../../base/units.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { NodesChanged } from '../../core/protocol/nodes.js'
@@ -245,7 +246,7 @@ export class Attachment {
 
   /** Tells the owning thread that this one is reacting to its shutdown, and will detach by itself. */
   acknowledgeClosing(): void {
-    this.published?.stayBusy(now() + closeMsMax)
+    this.published?.stayBusy(now() + limits.burstMsMax)
   }
 
   private catchUp(): boolean {

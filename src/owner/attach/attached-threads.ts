@@ -31,6 +31,7 @@ import type { ClusterCore } from '../../client/cluster/core.js'
 import { isDecidedByHome, routeToHome } from '../../client/home/exact/route.js'
 import type { HomeState } from '../../client/home/home-link.js'
 import { settleMsMax } from '../../client/operator/bucket-changes.js'
+import { finishCalls } from '../../client/requests/finish-calls.js'
 import type { NodesChanged, RingChanged } from '../../core/protocol/nodes.js'
 import { type Ring, ringToJson } from '../../core/ring/ring.js'
 import { unlockLogsOf } from '../../runtime/front/logs.js'
@@ -420,7 +421,7 @@ export class AttachedThreads {
 
   /**
    * Asks all attached threads to finish their requests and detach, and fences those that are idle or remain
-   * after `msMax`. `lost` is the reason if the data directory is gone.
+   * after `msMax` without an acknowledged write. `lost` is the reason if the data directory is gone.
    */
   async close(msMax: Millis, lost?: string): Promise<void> {
     this.withdraw?.()
@@ -429,7 +430,14 @@ export class AttachedThreads {
     this.requests.markClosing()
     const areIdle = () =>
       [...this.attached].every(([thread, { relay }]) => !relay && this.requests.isIdle(thread, now()))
-    await pollUntil(areIdle, msMax - idleAfterMs)
+    const { counters } = this.options.machine.status
+    const threads = [...this.attached.keys()]
+    const writes = {
+      get acknowledged(): number {
+        return threads.reduce((sum, thread) => sum + counters.acknowledgedWrites(thread), 0)
+      },
+    }
+    await finishCalls(writes, areIdle, msMax - idleAfterMs)
     for (const [thread, client] of [...this.attached]) {
       this.detach(thread, client)
       client.port.close()

@@ -279,6 +279,12 @@ export class Counters {
     return this.sumOf(operationPlace(kind, outcome))
   }
 
+  /** Returns the number of one thread's writes that the nodes have acknowledged. */
+  acknowledgedWrites(thread: NodeId): number {
+    const of = (kind: OperationKind) => this.values[thread * entrySize + operationPlace(kind, 'ok')] as number
+    return of('put') + of('delete') + of('expire')
+  }
+
   /** Records that `operations` operations each took `ms`. */
   countLatency(thread: NodeId, kind: LatencyKind, ms: Millis, operations: number): void {
     const at = thread * entrySize + latencyPlace(kind)

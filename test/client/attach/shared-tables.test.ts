@@ -12,6 +12,7 @@ import { AttachedThreads } from '../../../dist/owner/attach/attached-threads.js'
 import { BucketLog, createBucketLog } from '../../../dist/runtime/shared/bucket-log.js'
 import { createRequestTable, RequestTable, slotOf } from '../../../dist/runtime/shared/request-table.js'
 import { StatusTable } from '../../../dist/runtime/shared/status-table.js'
+import { now } from '../../../dist/runtime/threads/clock.js'
 import { createTables } from '../../../dist/runtime/threads/shared-state.js'
 import { requestOf, settingsOf } from '../catalog/helpers.js'
 
@@ -84,7 +85,7 @@ describe("a thread's entry in the request table", () => {
   })
 })
 
-test('a thread number is reused only after its last incarnation has been fenced', () => {
+function startOwner() {
   const shared = createTables(1)
   const status = new StatusTable(shared.status, shared.counters)
   const settings = settingsOf()
@@ -102,11 +103,34 @@ test('a thread number is reused only after its last incarnation has been fenced'
   } as never)
   const attach = () => {
     const received: Welcome[] = []
-    const port = Object.assign(new EventEmitter(), { postMessage: (sent: Welcome) => received.push(sent) })
+    const port = Object.assign(new EventEmitter(), {
+      postMessage: (sent: Welcome) => received.push(sent),
+      close: () => {},
+    })
     threads.attach(port as never)
     const [{ thread, generation }] = received
     return { thread, isAlive: () => status.isAlive(thread, generation), exit: () => port.emit('close') }
   }
+  return { shared, status, threads, attach }
+}
+
+test("a shutdown waits for another thread's burst for as long as its writes are acknowledged", async () => {
+  const [draining, hung] = ['ok', 'indeterminate'].map((outcome) => {
+    const { shared, status, threads, attach } = startOwner()
+    const { thread, isAlive } = attach()
+    new RequestTable(shared.requests).extend(thread, slotOf('b'), now() + 600_000)
+    const writer = setInterval(() => status.counters.countOperation(thread, 'put', outcome), 1)
+    return { writer, isAlive, closed: threads.close(1_250) }
+  })
+  await hung.closed
+  await new Promise((resolve) => setTimeout(resolve, 50))
+  for (const { writer } of [draining, hung]) clearInterval(writer)
+  expect([draining.isAlive(), hung.isAlive()]).toEqual([true, false])
+  await draining.closed
+})
+
+test('a thread number is reused only after its last incarnation has been fenced', () => {
+  const { attach } = startOwner()
   const [first, second] = [attach(), attach()]
   expect([second.thread === first.thread, first.isAlive()]).toEqual([false, true])
   first.exit()
