@@ -1,10 +1,21 @@
 // The rules of hedging, in a few simulated puts. test/scenarios/faults/short-pauses.test.ts has the long
 // runs.
 
-import { describe, expect, test } from 'vitest'
-import { HedgeBudget, hedgingPutsMax, Stalls } from '../../dist/actors/stalls.js'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { HedgeBudget, hedgeMsMin, hedgingPutsMax, Stalls, silenceEnd } from '../../dist/actors/stalls.js'
 import { countHedges, startWithDisks } from '../lab/sim/hedging.js'
 import { mustPut, valuesAtEach } from '../lab/sim/helpers.js'
+
+/** Returns the number of second requests that puts cause within `ms`, while some nodes are paused. */
+function hedgesOf(count: number, write: object, ms: number, paused = [1]): number {
+  const { world } = startWithDisks(1)
+  mustPut(world, 'first', 'v', { ...write, w: 2 })
+  const hedges = countHedges(world)
+  for (const node of paused) world.pause(node, 5_000)
+  for (let at = 0; at < count; at++) world.client.put(`key-${at}`, 'v', { ...write, coordinator: 1 })
+  world.pass(ms)
+  return hedges.count
+}
 
 describe.each(['siblings', 'last-write-wins'] as const)('a put with %s', (conflicts) => {
   const durable = { conflicts, dw: 1 }
@@ -20,6 +31,16 @@ describe.each(['siblings', 'last-write-wins'] as const)('a put with %s', (confli
     expect(world.now() - calledAt).toBeLessThan(70)
     world.pass(300)
     expect([hedges.count, valuesAtEach(world, 'key')]).toEqual([1, [['v'], ['v'], ['v']]])
+  })
+
+  test.each([
+    ['it needs every replica', 3, { w: 3 }, true],
+    ['it is part of a bulk load', 4 * hedgingPutsMax, {}, true],
+    ['the budget is spent', 3, {}, false],
+  ])('waits for a paused node if %s', (_name, count, options, hasBudget) => {
+    const take = vi.spyOn(HedgeBudget.prototype, 'take').mockReturnValue(hasBudget)
+    onTestFinished(() => take.mockRestore())
+    expect(hedgesOf(count, { ...durable, ...options }, 50)).toBe(0)
   })
 
   test.each([
@@ -39,6 +60,54 @@ describe.each(['siblings', 'last-write-wins'] as const)('a put with %s', (confli
     }
     expect(hedged).toBe(0)
   })
+})
+
+test('at most 64 puts have two coordinators at once', () => {
+  expect(hedgesOf(100, { dw: 1 }, 100, [1, 2, 3])).toBe(64)
+})
+
+test("a coordinator that needs another node's log gets twice the time", () => {
+  expect([hedgesOf(1, { dw: 1 }, 38), hedgesOf(1, { dw: 2 }, 38)]).toEqual([1, 0])
+})
+
+test.each([
+  [0, 64],
+  [20, 4],
+])('with %i puts late at a healthy node, %i leave a failed one, without a budget', (healthy, moved) => {
+  const { world } = startWithDisks(1)
+  const hedges = countHedges(world)
+  // Only the pause of node 1 is noticed.
+  world.pause(1, 5_000)
+  for (const node of [2, 3]) world.threads.pause(node, 5_000, () => {})
+  for (let at = 0; at < 100; at++)
+    world.client.put(`key-${at}`, 'v', { dw: 1, coordinator: at < healthy ? 2 : 1 })
+  world.pass(470)
+  expect(hedges.count).toBe(moved)
+})
+
+test('a short silence causes no hedge, and one stall does not hide the next', () => {
+  const stalls = new Stalls(1)
+  stalls.noteWait('disk', 1)
+  stalls.noteWait('disk', 1_000)
+  expect(stalls.hedgeMs('disk')).toBe(hedgeMsMin)
+})
+
+test('a node that responds to other requests is not overdue', () => {
+  const stalls = new Stalls()
+  stalls.noteWait('disk', 1)
+  stalls.noteResponse(1, 90)
+  expect([1, 2].map((node) => stalls.isOverdue(node, 'disk', 0, 100))).toEqual([false, true])
+})
+
+test('a stalled node is tried again after five seconds', () => {
+  const stalls = new Stalls()
+  stalls.noteAsked(1, 'disk', 0)
+  expect([4_900, 5_100].map((at) => stalls.hasStalled(1, at))).toEqual([true, false])
+})
+
+test('a pause of this thread does not count as the silence of another node', () => {
+  expect(silenceEnd(100, 100)).toBe(100)
+  expect(silenceEnd(100, 150)).toBeLessThanOrEqual(100)
 })
 
 test('a level without samples uses the usual wait of a higher level, but not of a lower one', () => {
@@ -74,6 +143,7 @@ test('the budget counts the hedges that it grants and denies, and puts refill it
     budget.take(put, { count: (what) => counts[what]++ }),
     put.mayHedge,
   ]
+  for (let at = 0; at < 100; at++) budget.notePut()
   for (let at = 0; at < hedgingPutsMax; at++) take()
   expect(take()).toEqual([false, false])
   for (let at = 0; at < 21; at++) budget.notePut()
