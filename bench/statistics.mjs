@@ -56,3 +56,8 @@ function verdictOf(low, ratio, high) {
 export function isSuspect({ ratio, low }) {
   return ratio > relevantRatio && low < obviousRatio
 }
+
+/** Returns true once the last four costs are no more than a tenth below the four before them. */
+export function isWarm(costs) {
+  return costs.length >= 8 && mean(costs.slice(-4)) >= 0.9 * mean(costs.slice(-8, -4))
+}

@@ -21,6 +21,7 @@ const nameOf = (at) => `user${String(at).padStart(6, '0')}`
 const keys = Array.from({ length: 10_000 }, (_, at) => nameOf(at))
 const keyOf = (at) => keys[(at * 7919) % keys.length]
 const [small, medium, large] = [100, 2_000, 8_000].map((bytes) => Buffer.alloc(bytes, 'x'))
+const batch = keys.slice(0, 1_000).map((key) => [key, small])
 const documentOf = (at) => kinds.response.values[at % kinds.response.values.length]
 const loadString = () => 'x'.repeat(100)
 const loadObject = () => ({ name: 'x'.repeat(100), visits: 1 })
@@ -123,6 +124,7 @@ const requests = {
     'listing of 10,000 keys': repeated(1, 1, ({ bucket }) => drain(bucket.keys(), keys.length)),
     'put, 64': repeated(3_000, 64, ({ bucket }, at) => bucket.put(keyOf(at), small)),
     'put, 1 in flight': repeated(200, 1, ({ bucket }, at) => bucket.put(keyOf(at), small)),
+    'putMany of 1,000': repeated(3, 1, ({ bucket }) => bucket.putMany(batch)),
     'put, 64 on one key': repeated(2_000, 64, ({ bucket }) => bucket.put('hot', small)),
     'put of 2 KB, 64': repeated(1_000, 64, ({ bucket }, at) => bucket.put(keys[at % 1_000], medium)),
     'put of a document, 64': repeated(400, 64, ({ documents }, at) =>

@@ -6,19 +6,20 @@
 //
 //     --only REGEXP    selects among all workloads; `--only .` runs every one
 //     --rounds N       default 4; more rounds detect smaller differences
-//     --seconds S      no extra round starts after this time, default 210
-//     --slices N       slices per round, default 4, after half as many to warm up
+//     --seconds S      no extra round starts after this time, default 300
+//     --slices N       slices per round, default 4, after a warm-up that lasts until the costs stop falling
 //     --build COMMIT   measures that commit or checkout in place of this build
 //     --dir DIR        the parent of the data directories
 
 import { join } from 'node:path'
 import { checkOptions, selectNames, UsageError, wholeNumber } from '../arguments.mjs'
 import { findBuild } from '../builds.mjs'
-import { compare, isSuspect } from '../statistics.mjs'
+import { compare, isSuspect, isWarm } from '../statistics.mjs'
 import { diskDirectory, table } from '../tools.mjs'
 import { startWorker } from '../worker-process.mjs'
 import { defaultWorkloads, suites } from './against-workloads.mjs'
 
+const warmUpMsMax = 6_000
 const script = new URL('against-worker.mjs', import.meta.url)
 const workloads = Object.assign({}, ...Object.values(suites).map((suite) => suite.workloads))
 
@@ -27,7 +28,7 @@ export async function run({ options, operands }) {
   if (operands.length !== 1) throw new UsageError('name one commit: npm run bench -- against COMMIT')
   const rounds = wholeNumber('rounds', options.rounds ?? 4, 2)
   const slices = wholeNumber('slices', options.slices ?? 4, 1)
-  const deadline = performance.now() + 1000 * Number(options.seconds ?? 210)
+  const deadline = performance.now() + 1000 * Number(options.seconds ?? 300)
   const selected =
     options.only === undefined ? defaultWorkloads : selectNames(Object.keys(workloads), options.only)
   const { dir, remove } = diskDirectory(options.dir)
@@ -74,11 +75,20 @@ async function withWorkers(sides, firstCall, work) {
   }
 }
 
+/** V8's compiler threads count toward the CPU time, so a build that compiles later would look worse. */
+async function warmUp(workers, workload) {
+  const costs = workers.map(() => [])
+  for (const until = performance.now() + warmUpMsMax; !costs.every(isWarm) && performance.now() < until; ) {
+    const slices = await Promise.all(workers.map((worker) => worker.call('measure', workload)))
+    for (const [side, slice] of slices.entries()) costs[side].push(Object.values(slice)[0])
+  }
+}
+
 /** Returns the mean cost of a slice in each build, by metric. The order A B B A cancels a steady drift. */
 async function measurePairs(workers, workload, round, slices) {
-  const [warmUps, count] = workloads[workload].runsOnce ? [0, 1] : [slices / 2, slices]
-  for (let slice = 0; slice < warmUps; slice++)
-    await Promise.all(workers.map((worker) => worker.call('measure', workload)))
+  const { runsOnce } = workloads[workload]
+  const count = runsOnce ? 1 : slices
+  if (!runsOnce) await warmUp(workers, workload)
   const pairs = new Map()
   for (let slice = 0; slice < count; slice++) {
     for (const side of (round + slice) % 2 === 0 ? [0, 1] : [1, 0]) {

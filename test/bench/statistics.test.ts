@@ -1,7 +1,7 @@
 // The statistics with which `bench -- against` separates a regression from noise.
 
 import { expect, it } from 'vitest'
-import { compare, isSuspect } from '../../bench/statistics.mjs'
+import { compare, isSuspect, isWarm } from '../../bench/statistics.mjs'
 import { seededRandom } from '../../dist/base/random.js'
 
 const ofRatios = (...ratios: number[]) => compare(ratios.map((ratio) => [100 * ratio, 100]))
@@ -57,4 +57,9 @@ it('a single round or a failed measurement throws instead of passing as noise', 
   expect(() => ofRatios(2)).toThrow(RangeError)
   for (const ratio of [0, Number.NaN, Number.POSITIVE_INFINITY])
     expect(() => ofRatios(1, ratio)).toThrow(RangeError)
+})
+
+it('warms up until the costs have stopped falling, even after an early plateau', () => {
+  const costs = [30, 30, 30, 30, 20, 20, 10, 10, 10, 10, 10, 10, 10, 10, 10]
+  expect(costs.findIndex((_, length) => isWarm(costs.slice(0, length)))).toBe(14)
 })
