@@ -26,7 +26,7 @@ test.each(Object.entries({ ...writes, 'cache set': (cluster) => cluster.cache('d
       return status.isIdle
     }
     await expect.poll(staysIdle, { timeout: 20_000 }).toBe(true)
-    expect(status.greatest('objects')).toBeGreaterThan(0)
+    await expect.poll(() => status.greatest('objects')).toBeGreaterThan(0)
   },
 )
 
