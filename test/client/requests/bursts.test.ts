@@ -150,7 +150,7 @@ describe('an overload', () => {
     expect(burst.every(isSent)).toBe(true)
   })
 
-  test('sends no request too late for its fixed deadline, however busy it keeps the thread', () => {
+  test('sends no request with less than a quarter of its timeout left, however busy it keeps the thread', () => {
     const { state, calls, serve, block } = start()
     for (let round = 0; round < 40; round++) {
       calls(500, elastic)
@@ -158,7 +158,7 @@ describe('an overload', () => {
       serve(128)
     }
     const refusedAt = state.shed.find(({ shedAfterMs }) => shedAfterMs === 0).begunAt
-    expect(longestWait(state.sent.filter(({ sentAt }) => sentAt > refusedAt))).toBeLessThanOrEqual(4_500)
+    expect(longestWait(state.sent.filter(({ sentAt }) => sentAt > refusedAt))).toBeLessThanOrEqual(3_750)
   })
 
   test('is not over while its queue is short only because of recent refusals', () => {

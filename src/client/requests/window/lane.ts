@@ -61,7 +61,7 @@ export class Place implements Link<Place> {
 /** A request needs this share of its timeout, up to `reserveMsMax`, because latency varies. */
 const reserveShare = 0.1
 const reserveMsMax: Millis = 500
-/** The largest share of a timeout that a silence or the latency may claim. */
+/** The largest share of a timeout that a silence, the queue of an overload, or the latency may claim. */
 const claimShareMax = 0.75
 /** Queues at the nodes can suddenly grow by this multiple, when refusals start to compete for the CPU. */
 const queueMargin = 2
@@ -70,12 +70,6 @@ const queueShare = 0.6
 const overloadedQueueShare = 0.4
 /** A lane's throughput is known once its first request has waited for this share of a timeout. */
 const sampleShare = 0.1
-
-function hasTimeFor({ request: { deadline } }: Place, latencyMs: Millis, at: Millis): boolean {
-  const { timeoutMs } = deadline
-  const reserveMs = Math.min(reserveMsMax, reserveShare * timeoutMs)
-  return deadline.endsAt(at) - at >= Math.min(Math.max(latencyMs, reserveMs), claimShareMax * timeoutMs)
-}
 
 export class Lane {
   readonly waiting = new Chain<Place>()
@@ -111,17 +105,21 @@ export class Lane {
   }
 
   /**
-   * Whether a request should stop waiting, because even a quick round trip would be too late. A silent lane
-   * gives up even while the rest of its bucket drains.
+   * Whether a request should stop waiting. A silent lane gives up even while the rest of its bucket drains.
+   * An overloaded one keeps a larger reserve, because it has other requests to send instead.
    */
-  hasWaitedTooLong(place: Place, at: Millis, runningAt: Millis): boolean {
-    const silentMs = runningAt - Math.max(place.since, this.progressAt)
-    return silentMs > claimShareMax * place.request.deadline.timeoutMs || !hasTimeFor(place, 0, at)
+  hasWaitedTooLong({ request: { deadline }, since }: Place, at: Millis, runningAt: Millis): boolean {
+    const { timeoutMs, backlog } = deadline
+    const claimMs = claimShareMax * timeoutMs
+    if (runningAt - Math.max(since, this.progressAt) > claimMs) return true
+    const reserveMs = Math.min(reserveMsMax, reserveShare * timeoutMs)
+    return deadline.endsAt(at) - at < (backlog?.isOverloaded ? timeoutMs - claimMs : reserveMs)
   }
 
   /** Whether a request that is sent now can finish. Only queueing varies, so a slow disk needs no margin. */
-  canFinish(place: Place, at: Millis): boolean {
-    return hasTimeFor(place, this.steadyMs + queueMargin * Math.max(0, this.steadyMs - 2 * this.baseMs), at)
+  canFinish({ request: { deadline } }: Place, at: Millis): boolean {
+    const neededMs = this.steadyMs + queueMargin * Math.max(0, this.steadyMs - 2 * this.baseMs)
+    return deadline.endsAt(at) - at >= Math.min(neededMs, claimShareMax * deadline.timeoutMs)
   }
 
   /** Whether a new request would wait too long, at the throughput that the first waiting one has seen. */

@@ -270,9 +270,9 @@ export class SendWindow<R extends WindowedRequest> {
     this.sendWaiting()
     for (const lane of [...this.turns].filter(isSilent).slice(0, probesMax)) {
       const { first } = lane.waiting
-      if (first === undefined || !this.hasBytes(first) || !lane.canFinish(first, at)) continue
-      this.send(first, at, true)
-      if (this.turns.delete(lane)) this.turns.add(lane)
+      // The next response may still move the deadlines, so a probe sheds nothing.
+      if (first && lane.canFinish(first, at) && this.sendFirst(lane, at) && this.turns.delete(lane))
+        this.turns.add(lane)
     }
   }
 
