@@ -16,7 +16,9 @@ import { singleAddress, supervisorThread } from '../../core/protocol/address.js'
 import type { Envelope, Protocol } from '../../core/protocol/envelope.js'
 import type { Ring } from '../../core/ring/ring.js'
 import type { BucketMode } from '../../runtime/background/bucket-modes.js'
-import { Generations } from '../../runtime/shared/generations.js'
+import { hasClearedRecords } from '../../runtime/front/handover.js'
+import { FrontMemory } from '../../runtime/front/memory.js'
+import { ClearedKeys, Generations } from '../../runtime/shared/generations.js'
 import { ServingTable } from '../../runtime/shared/serving-table.js'
 import { setImmediate } from '../../runtime/threads/clock.js'
 import { Machine } from '../../runtime/threads/machine.js'
@@ -74,7 +76,13 @@ export class LocalNodes {
     private readonly ports: NodePorts,
   ) {
     this.shared = createSharedState(stored.ring, settings.memory)
-    catalog.generations.share(new Generations(this.shared.generations))
+    const generations = new Generations(this.shared.generations)
+    catalog.generations.share(generations)
+    // After a crash, a cache may start in a later generation than its readers use. The nodes then discard its
+    // records, and those readers would find the values that the records had replaced.
+    const { front } = this.shared
+    if (front && hasClearedRecords(new FrontMemory(front), new ClearedKeys(generations)))
+      ports.directory?.fencePredecessor()
     // The largest message is a response with the objects of n replicas, each as large as an object buffer
     // allows. Nodes may join, so any n is possible.
     this.messageBytesMax = objectBytesMaxOf(settings.memory) * limits.replicasMax + messageOverheadBytes

@@ -5,6 +5,7 @@
 // new holder does not know the leases of such a thread, so a delete could not revoke them.
 
 import { limits } from '../../base/limits.js'
+import type { ClearedKeys } from '../shared/generations.js'
 import { hasUsedLogs } from './logs.js'
 import { type FrontMemory, nodeAt, nodeWord, termWord } from './memory.js'
 import { FrontSlots } from './slots.js'
@@ -26,6 +27,15 @@ export function beginTerm(memory: FrontMemory): void {
 
 export function isInherited(memory: FrontMemory): boolean {
   return memory.load(termWord) > 0
+}
+
+/** Whether a node would unlink a record without storing it. No thread may be draining. */
+export function hasClearedRecords(memory: FrontMemory, cleared: ClearedKeys): boolean {
+  let isFound = false
+  forEachSlot(memory, (slots, slot) => {
+    isFound ||= slots.recordsOf(memory.load(slot)).some(({ key }) => cleared.has(key))
+  })
+  return isFound
 }
 
 /** Turns all records into deletes, if their keys may have changed under a holder that did not see them. */
