@@ -81,6 +81,20 @@ describe.runIf(process.platform === 'linux')('between two holders', () => {
     expect([...seen]).toEqual(['standby'])
   })
 
+  test('a delete in the front holds after a crash, even if the cache was cleared before', async () => {
+    const { dir, cache, caches } = await open()
+    await cache.clear()
+    await cache.set('key', 'old')
+    await until('the node has the entry', () => !cache.context.entries.find('key').isInFront)
+    process.kill(holderOf(dir), 'SIGKILL')
+    await cache.delete('key')
+    const seen = new Set()
+    const timer = setInterval(() => seen.add(cache.peek('key')?.value), 1)
+    onTestFinished(() => clearInterval(timer))
+    await until('the thread has reattached', () => caches.retirement.signal.aborted)
+    expect([...seen]).toEqual([undefined])
+  })
+
   test('reads stop at once if a process opens the directory without sharing it', async () => {
     const { dir, read } = await open()
     seize(dir, false)
