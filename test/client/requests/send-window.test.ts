@@ -27,6 +27,16 @@ test('the limit grows while responses are quick, and starts over after a quiet s
   expect(calls(1_000).filter(isSent)).toHaveLength(windowInitial)
 })
 
+test('the limit stops growing once a doubled round trip would miss the deadline', () => {
+  const { window, calls, answerAfter, pass } = start()
+  calls(3_000)
+  pass(3_500, () => answerAfter(1_500))
+  const { requests } = window.limit
+  expect(requests).toBeGreaterThan(windowInitial)
+  pass(1_100, () => answerAfter(1_500))
+  expect(window.limit.requests).toBe(requests)
+})
+
 test('the limit shrinks while requests queue at the nodes', () => {
   const { window, calls, answer, pass } = start()
   calls(2_000, { timeout: 60_000 })

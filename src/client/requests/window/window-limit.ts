@@ -53,7 +53,9 @@ export class WindowLimit {
     const latencyMs = runningAt - since
     if (latencyMs > allowedMs) this.queuedUntil = Math.max(this.queuedUntil, runningAt + latencyMs)
     if (excessMs <= 0) {
-      if (2 * inFlight >= this.requests && at - realSince < growthShare * request.deadline.timeoutMs)
+      // Requests that have waited in their lane have less time for a doubled round trip.
+      const spareMs = Math.min(growthShare * request.deadline.timeoutMs, request.deadline.endsAt(at) - at)
+      if (2 * inFlight >= this.requests && at - realSince < spareMs)
         this.requests = Math.min(windowMax, this.requests + weight)
     } else if (inFlight < windowMin + weight && this.requests === windowMin) {
       // So few requests form no long queue, so the nodes have become slower.
