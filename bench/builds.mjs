@@ -10,3 +10,10 @@ export function findBuild(name, scratch) {
   if (folder !== undefined) return folder
   throw new UsageError(`"${name}" is neither a commit of this clone nor a built checkout`)
 }
+
+/** Returns the label and folder of this build, and of an earlier one if it is named. */
+export function buildsToCompare(earlier, scratch) {
+  const builds = [['this', root]]
+  if (earlier !== undefined) builds.push([earlier, findBuild(earlier, scratch)])
+  return builds
+}

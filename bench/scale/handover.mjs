@@ -11,7 +11,7 @@ import { pathToFileURL } from 'node:url'
 import { holderPid } from '../../dist/processes/holder-folder.js'
 import { stopHolder } from '../../dist/processes/reach-holder.js'
 import { checkOptions, wholeNumber } from '../arguments.mjs'
-import { findBuild } from '../builds.mjs'
+import { buildsToCompare } from '../builds.mjs'
 import { diskDirectory, median, table, temporaryDirectory } from '../tools.mjs'
 
 const everyMs = 20
@@ -26,8 +26,7 @@ export async function run({ options }) {
   const { dir, remove } = diskDirectory(options.dir)
   const rows = []
   try {
-    const builds = [['this', findBuild()]]
-    if (options.earlier !== undefined) builds.push([options.earlier, findBuild(options.earlier, dir)])
+    const builds = buildsToCompare(options.earlier, dir)
     for (const [event, signal] of Object.entries(signals))
       for (const [build, folder] of builds)
         rows.push({ event, build, ...(await measure(folder, dir, signal, rounds)) })

@@ -12,7 +12,7 @@
 //     --earlier COMMIT  also runs that commit or built checkout
 
 import { checkOptions, selectNames, UsageError, wholeNumber } from '../arguments.mjs'
-import { findBuild } from '../builds.mjs'
+import { buildsToCompare } from '../builds.mjs'
 import { diskDirectory, table, temporaryDirectory } from '../tools.mjs'
 import { startWorker } from '../worker-process.mjs'
 import { kinds, transports } from './overload-workloads.mjs'
@@ -33,8 +33,7 @@ export async function run({ options }) {
   const { dir, remove } = diskDirectory(options.dir)
   const results = {}
   try {
-    const builds = [['this', findBuild()]]
-    if (options.earlier !== undefined) builds.push([options.earlier, findBuild(options.earlier, dir)])
+    const builds = buildsToCompare(options.earlier, dir)
     for (const mode of selectNames(Object.keys(modes), options.only)) {
       results[mode] = []
       for (const kind of selectNames(Object.keys(kinds), options.kinds))

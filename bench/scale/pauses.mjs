@@ -9,7 +9,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { checkOptions, selectNames, wholeNumber } from '../arguments.mjs'
-import { findBuild } from '../builds.mjs'
+import { buildsToCompare } from '../builds.mjs'
 import { diskDirectory, table, temporaryDirectory } from '../tools.mjs'
 
 const everyMs = 4
@@ -35,8 +35,7 @@ export async function run({ options }) {
   const { dir, remove } = diskDirectory(options.dir)
   const rows = []
   try {
-    const builds = [['this', findBuild()]]
-    if (options.earlier !== undefined) builds.push([options.earlier, findBuild(options.earlier, dir)])
+    const builds = buildsToCompare(options.earlier, dir)
     for (const kind of selectNames(Object.keys(kinds), options.only))
       for (const [build, folder] of builds)
         rows.push({ kind, build, ...(await measure(folder, dir, kinds[kind], pauseMs)) })
