@@ -8,7 +8,7 @@ import type { NodeId } from '../../base/units.js'
 import { KeyWords } from '../../core/ring/key-words.js'
 import type { Ring } from '../../core/ring/ring.js'
 import { entryUnits } from '../../storage/buffer/layout.js'
-import { entryUnitsMin, type PoolUse, poolLimit, poolUse } from '../../storage/buffer/pools.js'
+import { entryUnitsMin, isCounting, type PoolUse, poolLimit, poolUse } from '../../storage/buffer/pools.js'
 import { drainingAt } from './memory.js'
 import { objectBytesOf } from './record-store.js'
 import type { FrontSlots } from './slots.js'
@@ -47,11 +47,12 @@ export function useWithPending(slots: FrontSlots, cache: CacheOnNode): PoolUse |
   const occupied = slots.occupiedSlots(cache.ring, cache.node)
   const growths: Growth[] = []
   for (let tries = 1, records = 0; ; tries++) {
+    const isSettled = occupied.length === 0 || !isCounting(buffer)
     records += updateGrowths(growths, occupied, slots, cache)
     const after: PoolUse = poolUse(buffer, bucket) ?? use
     const isSteady =
       after.objects === use.objects && after.bytes === use.bytes && after.evictions === use.evictions
-    if (isSteady || tries === triesMax || (tries > 1 && records > recordsMax))
+    if ((isSettled && isSteady) || tries === triesMax || (tries > 1 && records > recordsMax))
       return grown(after, growths, poolLimit(buffer, bucket))
     use = after
   }

@@ -248,6 +248,8 @@ export class ObjectBuffer extends UnflushedEntries {
     words[at + entryWord.state] = (key.length << keyLengthShift) | replicaBits | newState
     this.writeKeyAndValue(key, value, unit * 8 + entryHeaderBytes)
     words[at + entryWord.sum] = entrySum(words, at, entryHeaderBytes + key.length + value.length)
+    const mayHavePool = queue === undefined || queue > mainQueue
+    if (mayHavePool) Atomics.store(words, headerWord.isCounting, 1)
     if (queue !== undefined) arena.append(units, queue)
     if (isUnflushed) {
       this.countUnflushed(unit, units, old, oldState)
@@ -263,7 +265,9 @@ export class ObjectBuffer extends UnflushedEntries {
       index.countUse(slot)
       arena.release(old, this.units(old))
     }
-    if (queue === undefined || queue > mainQueue) this.keepLimit(unit)
+    if (!mayHavePool) return true
+    Atomics.store(words, headerWord.isCounting, 0)
+    this.keepLimit(unit)
     return true
   }
 

@@ -10,7 +10,7 @@ import { latin1Slice, latin1Write } from '../../base/bytes.js'
 import { bucketOf } from '../../base/internal-key.js'
 import type { Key } from '../../base/units.js'
 import { Ghosts } from './ghosts.js'
-import { geometryOf, poolRecordWords, poolsWord } from './layout.js'
+import { geometryOf, headerWord, poolRecordWords, poolsWord } from './layout.js'
 import type { Geometry } from './levels.js'
 
 /** The words of a pool's record. */
@@ -218,6 +218,11 @@ export function poolUse(memory: SharedArrayBuffer, bucket: string): PoolUse | un
     bytes: (words[poolWord.liveUnits] as number) * 8,
     evictions: (words[poolWord.evictions] as number) >>> 0,
   }
+}
+
+/** True if an earlier `poolUse` may have counted an entry that readers cannot find yet. */
+export function isCounting(memory: SharedArrayBuffer): boolean {
+  return Atomics.load(new Int32Array(memory, 0, poolsWord), headerWord.isCounting) === 1
 }
 
 /** Returns the bucket's limit on this node in bytes, or 0 if it has none. */

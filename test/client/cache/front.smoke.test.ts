@@ -5,6 +5,8 @@ import { RingspunError } from '../../../dist/base/errors.js'
 import { FrontDrain } from '../../../dist/runtime/front/drain.js'
 import { FrontMemory } from '../../../dist/runtime/front/memory.js'
 import { FrontSlots } from '../../../dist/runtime/front/slots.js'
+import { headerWord } from '../../../dist/storage/buffer/layout.js'
+import { ObjectBuffer } from '../../../dist/storage/buffer/object-buffer.js'
 import { openSmall } from '../helpers.js'
 
 const MiB = 1024 * 1024
@@ -72,6 +74,33 @@ test('statistics are exact although the node stores records while they are count
   expect(cache.stats().entries).toBe(keys.length)
   // The count has not waited for the end of the pass.
   expect(left.length).toBeGreaterThan(100)
+})
+
+test('statistics count an entry once although its node has counted it and not yet indexed it', async () => {
+  onTestFinished(() => vi.restoreAllMocks())
+  const { cache, drained } = await open({ nodes: 1 })
+  const put = vi.spyOn(ObjectBuffer.prototype, 'put')
+  await cache.set('first', 'value')
+  await drained()
+  const [{ index, words }] = put.mock.contexts
+  const { recordsOf } = FrontSlots.prototype
+  let entries: number | undefined
+  vi.spyOn(index, 'fill').mockImplementation((...operands) => {
+    vi.restoreAllMocks()
+    let reads = 0
+    // The node continues while the thread repeats its count.
+    vi.spyOn(FrontSlots.prototype, 'recordsOf').mockImplementation(function (chain) {
+      if (++reads === 3) {
+        index.fill(...operands)
+        words[headerWord.isCounting] = 0
+      }
+      return recordsOf.call(this, chain)
+    })
+    entries = cache.stats().entries
+  })
+  await cache.set('second', 'value')
+  await drained()
+  expect([entries, words[headerWord.isCounting]]).toEqual([2, 0])
 })
 
 test('a decoded value is not served once its key has a newer record', async () => {
