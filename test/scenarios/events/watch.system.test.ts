@@ -40,6 +40,8 @@ test('a watch reports the puts, deletes, expiries and clears of all threads, onc
   const { next } = await watch(cluster, { prefix: 'a' })
   const bucket = cluster.bucket('watched')
   const write = await writer(cluster)
+  // An event is repeated if two replicas lag by 100 ms, which they may while they compile their first write.
+  await bucket.put('warm-up', 0, { w: 3 })
   // Events are ordered only per key, and a later write may replace an event that is still on its way.
   await bucket.put('a1', 1)
   expect(await next()).toBe('put a1')
