@@ -122,7 +122,7 @@ function utf8Key(key: string): string {
 }
 
 /** Extracts the user's key, as bytes, from an internal key of any generation. */
-export function userKey(key: Key): Uint8Array {
+export function userKey(key: Key): Buffer {
   return Buffer.from(key.slice(key.indexOf('\0') + 1), 'latin1')
 }
 

@@ -19,7 +19,7 @@ import { CallTicket } from '../requests/call-window.js'
 import { keyFailure } from '../requests/failure.js'
 import { pace } from '../requests/pace.js'
 import { markUnsent, type PutOutcome, sendForAll } from '../requests/queued-write.js'
-import { shedError } from '../requests/refusals.js'
+import { isShed, shedError } from '../requests/refusals.js'
 import { StepDeadline } from '../requests/window/deadline.js'
 import type { KeyQueue } from '../requests/write-queue.js'
 import { type FoundObject, readForWrite, readUnconfirmed, valuesIn } from './read-object.js'
@@ -86,7 +86,7 @@ class UpdateBatch {
       this.gather()
       // An update that has stepped aside has had its turn.
       const turn = this.first.invocation === undefined ? ticket.enter() : undefined
-      if (turn !== undefined) await turn
+      if (turn !== undefined) await turn.catch((error: unknown) => this.refuse(error))
       while (this.hasUpdates()) {
         if (!waitlist.isJoined && (this.hasConflicted || waitlist.isContested)) {
           ticket.leave(false)
@@ -103,6 +103,12 @@ class UpdateBatch {
       waitlist.leave()
       this.queue.release()
     }
+  }
+
+  /** This neither throws nor copies a shed call's error, because refusing must cost less than serving. */
+  private refuse(error: unknown): void {
+    if (isShed(error)) this.first.reject(error)
+    for (const update of this.updates) if (!update.isSettled) update.failLike(error)
   }
 
   private gather(): void {
@@ -199,7 +205,7 @@ class UpdateBatch {
   }
 
   private async write(steps: readonly Step[], base: Version): Promise<void> {
-    const writers = steps.flatMap(({ update, isWrite }) => (isWrite ? update : []))
+    const writers = steps.filter(({ isWrite }) => isWrite).map(({ update }) => update)
     const { version } = steps.at(-1) as Step
     const last = version.put as Put
     const { change, expires, keepExpiry } = last

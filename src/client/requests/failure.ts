@@ -14,7 +14,7 @@ import type { ClientMessage, Message } from '../../core/protocol/envelope.js'
 import type { Put } from '../../core/protocol/write.js'
 import { isLocked } from '../../core/versions/lock-version.js'
 import { now } from '../../runtime/threads/clock.js'
-import { splitKey } from '../arguments/keys.js'
+import { userKey } from '../arguments/keys.js'
 import type { Deadline } from './window/deadline.js'
 
 /** The number of characters of a key that a message shows. `details` contains the whole key. */
@@ -67,10 +67,11 @@ export function keyFailure(
 ): RingspunError {
   const notes = notesOf(details)
   if (verb !== 'get') notes.push(errorTable[code]?.outcome === 'refused' ? 'no effect' : 'may have happened')
-  const { bucket, key: bytes } = splitKey(internalKey)
-  const key = Buffer.from(bytes).toString()
+  const [bucket, key] = [bucketOf(internalKey), userKey(internalKey).toString()]
   const what = `${verb} ${JSON.stringify(key.slice(0, shownMax))} in ${bucket}`
-  return new RingspunError(code, `${what}: ${withNotes(reason, notes)}`, { ...details, bucket, key })
+  // In Node.js 20, adding properties after a spread takes longer than creating the error.
+  const all = Object.assign({}, details, { bucket, key })
+  return new RingspunError(code, `${what}: ${withNotes(reason, notes)}`, all)
 }
 
 const pauseNote = 'this thread was blocked for'

@@ -31,6 +31,8 @@ export abstract class QueuedWrite<R> implements Waiter {
   isSettled = false
   /** The deadline of the request that carries this call; 0 while there is none. */
   sentUntil: Millis = 0
+  /** The call's own deadline when that request was sent. A later overload cannot shorten it. */
+  waitsUntil: Millis = 0
   /** Called when the call settles, for code that is waiting on its behalf. */
   onSettled: (() => void) | undefined
   /** True once a request has taken over the deadline. */
@@ -39,6 +41,7 @@ export abstract class QueuedWrite<R> implements Waiter {
   private timer: NodeJS.Timeout | undefined
   private unsubscribe: (() => void) | undefined
   private settle: (result: R | Promise<R>) => void = ignore
+  private settleAsFailed: (error: unknown) => void = ignore
 
   constructor({ current }: ClusterCore, { key, hash }: Pick<Put, 'key' | 'hash'>, waits: RequestOptions) {
     this.requests = current.requests
@@ -86,8 +89,9 @@ export abstract class QueuedWrite<R> implements Waiter {
       this.cancel()
       return refusal
     }
-    const promise = new Promise<R>((resolve) => {
+    const promise = new Promise<R>((resolve, reject) => {
       this.settle = resolve
+      this.settleAsFailed = reject
     })
     this.deadline.restart()
     if (prerequisite === undefined) this.markReady()
@@ -142,7 +146,7 @@ export abstract class QueuedWrite<R> implements Waiter {
   }
 
   reject(error: unknown): void {
-    if (this.end()) this.settle(Promise.reject(error))
+    if (this.end()) this.settleAsFailed(error)
   }
 
   fail(code: ErrorCode, details?: ErrorDetails, reason?: string): void {
@@ -172,9 +176,13 @@ export abstract class QueuedWrite<R> implements Waiter {
 
   private checkDeadline(): void {
     const at = now()
-    const endsAt = this.deadline.endsAt(at)
+    const endsAt = this.endsAt(at)
     if (at >= endsAt) this.timedOut()
     else this.timer = setTimeout(() => this.checkDeadline(), timeLeft(threadClock, endsAt))
+  }
+
+  private endsAt(at: Millis): Millis {
+    return Math.max(this.deadline.endsAt(at), this.isSent ? this.waitsUntil : 0)
   }
 
   private timedOut(): void {
@@ -182,7 +190,7 @@ export abstract class QueuedWrite<R> implements Waiter {
     if (catchUp !== undefined) this.interrupt('home-not-ready', catchUp)
     else if (!this.isSent) this.interrupt('expired', this.lateReason)
     // Otherwise the request ends at about the same time, and knows more about the outcome.
-    else if (this.sentUntil > this.deadline.endsAt(now()) + graceMs)
+    else if (this.sentUntil > this.endsAt(now()) + graceMs)
       this.fail('deadline', {}, 'no response before the deadline')
   }
 
@@ -212,7 +220,7 @@ export abstract class QueuedWrite<R> implements Waiter {
   }
 }
 
-type Caller = Pick<QueuedWrite<unknown>, 'requests' | 'deadline' | 'sentUntil' | 'isLiveAt'>
+type Caller = Pick<QueuedWrite<unknown>, 'requests' | 'deadline' | 'sentUntil' | 'waitsUntil' | 'isLiveAt'>
 
 export type PutOutcome = PutResponse | PutFailed
 
@@ -230,11 +238,15 @@ export function sendForAll(calls: readonly Caller[], put: Put): Promise<PutOutco
   if (!markUnsent(calls)) return Promise.resolve(undefined)
   const isWanted = (sentUntil: Millis) => {
     if (!markUnsent(calls)) return false
-    for (const call of calls) call.sentUntil = sentUntil
+    const at = now()
+    for (const call of calls) {
+      call.sentUntil = sentUntil
+      call.waitsUntil = call.deadline.endsAt(at)
+    }
     return true
   }
   const { requests } = calls[0] as Caller
-  return requests.sendWrite(put, new StepDeadline(calls), undefined, { ...outcomeReader, isWanted })
+  return requests.sendWrite(put, new StepDeadline(calls), undefined, { isWanted, ...outcomeReader })
 }
 
 /** Marks calls that have had no effect as unsent, and fails all late ones. Returns whether all are live. */

@@ -11,6 +11,8 @@ interface Shed {
 
 /** How many of the requests that have waited are rejected per turn of the event loop. */
 const expiredPerTurn = 1_024
+/** The turns of an overloaded thread are long, so a fixed number would fall behind the arrivals. */
+const expiredShareMin = 1 / 3
 
 export class ShedRequests {
   private refused: Shed[] = []
@@ -27,7 +29,8 @@ export class ShedRequests {
   }
 
   private readonly rejectSome = (): void => {
-    const due = this.expired.splice(0, expiredPerTurn).concat(this.refused)
+    const count = Math.max(expiredPerTurn, expiredShareMin * this.expired.length)
+    const due = this.expired.splice(0, count).concat(this.refused)
     this.refused = []
     for (const request of due) request.rejectAsShed()
     if (this.size > 0) void pace.nextTurn().then(this.rejectSome)

@@ -2,12 +2,13 @@
 // behind its key, and during a shutdown.
 
 import { expect, onTestFinished, test } from 'vitest'
-import { sendPut } from '../../../dist/client/bucket/queued-put.js'
+import { QueuedPut, sendPut } from '../../../dist/client/bucket/queued-put.js'
 import { finishCalls } from '../../../dist/client/requests/finish-calls.js'
 import { Meter } from '../../../dist/client/requests/meter.js'
 import { PausedReads } from '../../../dist/client/requests/paused-reads.js'
 import { sendForAll } from '../../../dist/client/requests/queued-write.js'
 import { Requests } from '../../../dist/client/requests/requests.js'
+import { ShedRequests } from '../../../dist/client/requests/shed-requests.js'
 import { KeyQueue } from '../../../dist/client/requests/write-queue.js'
 import { Counters, createCounters } from '../../../dist/runtime/shared/counters.js'
 import { now } from '../../../dist/runtime/threads/clock.js'
@@ -33,7 +34,7 @@ function open(onPublished = (_envelope) => {}) {
     for (const { from, to, request } of sent.splice(0))
       requests.receive({ to: from, from: to, request, message })
   }
-  return { requests, sent, put, respond }
+  return { core, requests, sent, put, respond }
 }
 
 test('a pause renews an unsent write with the default timeout, and is blamed for the failure of others', async () => {
@@ -87,6 +88,31 @@ test('writes behind their key outlast the default timeout while it drains, and a
   expect(new Set(await Promise.all(written))).toEqual(new Set(['stored']))
   expect([(await fixed).code, (await stuck).code]).toEqual(['expired', 'expired'])
   expect(await Promise.all(areBusyAfterShutdown)).toEqual([false, true])
+})
+
+test('a sent call keeps its deadline when an overload begins, but a shorter timeout still ends it', async () => {
+  const { core, requests, respond } = open()
+  const put = { type: 'put', change: 'value', condition: 'none', key: 'b\0k', hash: 1, value: [] }
+  const [elastic, fixed] = [new QueuedPut(core, put, {}), new QueuedPut(core, put, { timeout: timeoutMs })]
+  const [stored, failed] = [elastic, fixed].map((call) => call.begin().catch(({ code }) => code))
+  const { backlog } = elastic.startWaiting().deadline
+  backlog.noteProgress(now() + 60_000)
+  void sendForAll([elastic, fixed], put).then(() => elastic.resolve('stored'))
+  backlog.noteRefusal(now())
+  expect(await failed).toBe('deadline')
+  await sleep(20)
+  respond()
+  expect([await stored, requests.isBusy]).toEqual(['stored', false])
+})
+
+test('shed requests are rejected in parts, which keep up with a flood', async () => {
+  const shed = new ShedRequests()
+  for (let turn = 0; turn < 20; turn++) {
+    for (let count = 0; count < 3_000; count++) shed.add({ rejectAsShed() {} }, true)
+    await new Promise(setImmediate)
+    expect(shed.size).toBeGreaterThan(0)
+  }
+  expect(shed.size).toBeLessThan(10_000)
 })
 
 test('one attempt to send a merged write fails all of its late calls', async () => {

@@ -12,6 +12,8 @@ import { PauseClock } from './pause-clock.js'
 
 export interface Deadline {
   readonly timeoutMs: Millis
+  /** The deadline is never earlier than this. */
+  readonly earliestEnd: Millis
   /** Undefined unless the call has had to wait. */
   readonly backlog: Backlog | undefined
   /** Returns the deadline as it stands at the given time. */
@@ -55,6 +57,10 @@ export class CallDeadline implements Deadline, WaitingCall {
     public begunAt: Millis = thread.now(),
   ) {
     this.pausedBefore = thread.pauses.pausedMs(begunAt)
+  }
+
+  get earliestEnd(): Millis {
+    return this.begunAt + this.timeoutMs
   }
 
   /** Starts the timeout again, for a write that has only reserved its place so far. */
@@ -109,6 +115,10 @@ export class StepDeadline implements Deadline {
 
   get timeoutMs(): Millis {
     return this.calls.reduce((most, { deadline }) => Math.max(most, deadline.timeoutMs), 0)
+  }
+
+  get earliestEnd(): Millis {
+    return this.calls[0]?.deadline.earliestEnd ?? 0
   }
 
   get backlog(): Backlog | undefined {

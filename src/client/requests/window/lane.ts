@@ -44,6 +44,8 @@ export class Place implements Link<Place> {
   key: WaitingKey | undefined = undefined
   /** The lane's `started` when the request arrived. */
   startedBefore: number
+  /** Until this time, the request cannot have waited too long, so a tick need not look at its deadline. */
+  readonly safeUntil: Millis
 
   constructor(
     readonly request: WindowedRequest,
@@ -55,6 +57,8 @@ export class Place implements Link<Place> {
     public realSince: Millis,
   ) {
     this.startedBefore = lane.started
+    const { earliestEnd, timeoutMs } = request.deadline
+    this.safeUntil = earliestEnd - (1 - claimShareMax) * timeoutMs
   }
 }
 

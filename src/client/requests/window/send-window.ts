@@ -261,7 +261,7 @@ export class SendWindow<R extends WindowedRequest> {
       if (isSilent(lane) && this.answeredUpTo > lane.progressAt) this.setStalled(lane, true)
       for (let place = lane.waiting.first; place !== undefined; ) {
         const { next } = place
-        if (lane.hasWaitedTooLong(place, at, runningAt)) this.shed(place)
+        if (at >= place.safeUntil && lane.hasWaitedTooLong(place, at, runningAt)) this.shed(place)
         place = next
       }
     }
