@@ -4,6 +4,7 @@
 // Invariant: both steps have a time limit and may fail, because the shutdown is correct without them.
 
 import type { Millis } from '../base/units.js'
+import { finishCalls } from '../client/requests/finish-calls.js'
 import type { LocalCluster } from '../owner/cluster/cluster.js'
 import { now } from '../runtime/threads/clock.js'
 import { pollUntil } from '../runtime/threads/poll-until.js'
@@ -14,6 +15,7 @@ import { isSpawning } from './reach-holder.js'
 const standbyMsMax: Millis = 10_000
 /** The wait ends at the first check that finds no standby, as when all processes are blocked. */
 const checkEveryMs: Millis = 1_000
+const quietMs: Millis = 300
 const flushMsMax: Millis = 5_000
 
 /** Resolves when a standby has asked for the directory, or when none is to be expected. */
@@ -22,6 +24,19 @@ export async function awaitStandby(listener: HolderListener): Promise<void> {
   const isOver = () => listener.hasSuccessor() || !listener.isUsed
   for (const until = now() + standbyMsMax; now() < until; )
     if ((await pollUntil(isOver, checkEveryMs)) || !isSpawning(listener.folder)) return
+}
+
+/** Resolves once no process is writing, so that a longer wait for the standby would help nobody. */
+export async function awaitQuiet({ core }: LocalCluster, listener: HolderListener): Promise<void> {
+  const { counters } = core.current.caches
+  const writes = {
+    get acknowledged(): number {
+      return counters.operations('put', 'ok') + counters.operations('delete', 'ok')
+    },
+  }
+  await finishCalls(writes, listener.hasSuccessor, quietMs)
+  // The standby finishes loading while the nodes shut down, and reads continue as after a crash.
+  if (listener.isUsed && isSpawning(listener.folder)) listener.expectSuccessor()
 }
 
 /** Closes the cluster, and then the connections of the processes that wait for the directory. */

@@ -132,6 +132,10 @@ export class HolderListener {
 
   readonly hasSuccessor = (): boolean => this.isAwaited
 
+  expectSuccessor(): void {
+    this.isAwaited = true
+  }
+
   /**
    * Invites every process to start a standby, because any of them may be blocked. The spawn lock admits one.
    * Returns false if there is none to invite.

@@ -3,7 +3,8 @@
 //
 // - On SIGTERM, it exits as soon as the last process has left, because service managers signal the
 //   application and its holder together.
-// - On SIGINT or `ringspun stop`, it shuts down gracefully once an attached process has a standby ready.
+// - On SIGINT or `ringspun stop`, it shuts down gracefully once an attached process has a standby ready. After
+//   SIGINT, whose sender has no response to wait for, it waits only while processes are writing.
 // - On a second SIGTERM or SIGINT, it does so at once, and the attached processes spawn a new holder.
 
 import { writeSync } from 'node:fs'
@@ -24,7 +25,7 @@ import { keepThread, type ReadyThread } from '../runtime/threads/ready-threads.j
 import { processesDirectory } from '../storage/data-directory.js'
 import type { SharedClusterOptions } from './api.js'
 import { checkClients, hasClients } from './client-marks.js'
-import { awaitStandby, releaseDirectory } from './handover.js'
+import { awaitQuiet, awaitStandby, releaseDirectory } from './handover.js'
 import { HolderListener } from './holder-listener.js'
 import { openShared } from './open.js'
 import { offerCluster } from './serve-directory.js'
@@ -98,6 +99,7 @@ export async function holdDirectory(
     shutdown.after(isAwaited ? firstClientMsMax : 0, 'the process that started this holder never connected')
   listener.open(cluster, log)
   log('info', `holder process ${process.pid} is serving ${dir} with ringspun ${version}`)
+  process.once('SIGINT', () => void awaitQuiet(cluster, listener).then(() => shutdown.now('SIGINT')))
   const reason = await Promise.race([shutdown.reason, cluster.directoryLost])
   if (typeof reason !== 'string') throw reason
   log('info', `${reason}: closing the cluster`)

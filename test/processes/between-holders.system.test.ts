@@ -3,12 +3,15 @@
 import { execFileSync } from 'node:child_process'
 import { renameSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { attempt } from '../../dist/base/system/attempt.js'
 import { Cluster } from '../../dist/index.js'
+import { awaitQuiet } from '../../dist/processes/handover.js'
 import { isSpawning, stopHolder } from '../../dist/processes/reach-holder.js'
-import { openDataDirectory } from '../../dist/storage/data-directory.js'
+import { isDataDirectoryFree, openDataDirectory } from '../../dist/storage/data-directory.js'
+import { lockFile, unlockFile } from '../../dist/storage/file-lock.js'
 import { temporary, until } from '../runtime/threads/cluster-helpers.js'
 import { holderOf, sharedDirectory } from './members.js'
 
@@ -81,6 +84,24 @@ describe.runIf(process.platform === 'linux')('between two holders', () => {
     expect([...seen]).toEqual(['standby'])
   })
 
+  test('after SIGINT, a quiet holder does not wait for a slow standby, and reads continue', async () => {
+    const { dir, read } = await open()
+    const lock = await vi.waitUntil(() => lockFile(join(dir, 'processes', 'begin')), 30_000)
+    onTestFinished(() => unlockFile(lock))
+    process.kill(holderOf(dir), 'SIGINT')
+    await vi.waitUntil(() => isDataDirectoryFree(dir), 9_000)
+    expect(read()).toEqual(['row', 'page'])
+  })
+
+  test('the holder counts as quiet only once the writes have stopped', async () => {
+    let [writes, isWriting] = [0, true]
+    const counters = { operations: () => (isWriting ? ++writes : writes) }
+    const quiet = awaitQuiet({ core: { current: { caches: { counters } } } }, { hasSuccessor: () => false })
+    expect(await Promise.race([quiet, sleep(500, 'waiting')])).toBe('waiting')
+    isWriting = false
+    await quiet
+  })
+
   test('a delete in the front holds after a crash, even if the cache was cleared before', async () => {
     const { dir, cache, caches } = await open()
     await cache.clear()
@@ -93,6 +114,32 @@ describe.runIf(process.platform === 'linux')('between two holders', () => {
     onTestFinished(() => clearInterval(timer))
     await until('the thread has reattached', () => caches.retirement.signal.aborted)
     expect([...seen]).toEqual([undefined])
+  })
+
+  test('a read that outlasts its holder waits for the stored invalidations', async () => {
+    const { dir, cluster, caches } = await open('socket')
+    const kept = cluster.cache('kept', { keep: 'restart' })
+    await Promise.all([kept.set('void', 1, { tags: ['tag'] }), kept.set('valid', 2)])
+    await kept.invalidate('tag', 'gone')
+    // The reads then behave like those that begin just before the next holder is ready.
+    vi.spyOn(caches.breaker, 'countDown').mockImplementation(() => {})
+    process.kill(holderOf(dir), 'SIGKILL')
+    await until('the thread has noticed', () => caches.isDetached)
+    expect(await Promise.all([kept.get('void'), kept.getOrSet('void', () => 3)])).toEqual([undefined, 3])
+    await expect.poll(() => kept.get('valid'), { timeout: 30_000 }).toBe(2)
+  })
+
+  test('a skipped read is repeated if the next holder arrives before it returns', async () => {
+    const { dir, cluster, caches } = await open('socket')
+    const kept = cluster.cache('kept', { keep: 'restart' })
+    await kept.set('key', 1)
+    const directory = seize(dir)
+    vi.spyOn(caches, 'catchUp').mockImplementationOnce(async () => {
+      directory.close()
+      await until('the thread has reattached', () => caches.retirement.signal.aborted)
+      await kept.context.numbers().restored
+    })
+    expect(await kept.get('key')).toBe(1)
   })
 
   test('reads stop at once if a process opens the directory without sharing it', async () => {
