@@ -9,7 +9,7 @@ import { setTimeout as wait } from 'node:timers/promises'
 import { Cluster, RingspunError } from 'ringspun'
 
 const dir = mkdtempSync(join(tmpdir(), 'ringspun-stock-'))
-const cluster = await Cluster.open({ dir, nodes: 3 })
+const cluster = await Cluster.open({ dir, threads: 3 })
 const stock = cluster.bucket('stock', { exact: true })
 const orders = cluster.bucket('orders', { exact: true })
 

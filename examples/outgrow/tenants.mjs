@@ -16,7 +16,12 @@ process.once('exit', () => rmSync(root, { recursive: true, force: true }))
 
 async function openHost(name) {
   const home = jetstream({ name: `example-${name}`, connect: () => connect({ servers }) })
-  const cluster = await Cluster.open({ dir: mkdtempSync(join(root, name)), nodes: 3, timeout: 30_000, home })
+  const cluster = await Cluster.open({
+    dir: mkdtempSync(join(root, name)),
+    threads: 3,
+    timeout: 30_000,
+    home,
+  })
   await cluster.ready()
   return cluster
 }
