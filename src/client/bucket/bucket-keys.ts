@@ -10,7 +10,7 @@ import { KeyWords } from '../../core/ring/key-words.js'
 import type { Generations } from '../../runtime/shared/generations.js'
 import type { KeyInput } from '../api/api.js'
 import { keyText } from '../arguments/keys.js'
-import type { ClusterCore } from '../cluster/core.js'
+import type { BackgroundCore } from '../cluster/core.js'
 
 export class BucketKeys {
   /** The key that `prepare` last packed and hashed. It is overwritten by the next call. */
@@ -25,7 +25,7 @@ export class BucketKeys {
   private place: number | undefined
 
   constructor(
-    private readonly core: ClusterCore,
+    private readonly core: BackgroundCore,
     private readonly bucket: string,
   ) {
     this.generations = core.current.generations

@@ -8,7 +8,7 @@ import type { BucketProperties, KeyInput, WriteOptions } from '../api/api.js'
 import { splitKey } from '../arguments/keys.js'
 import { timeoutMsDefault } from '../arguments/option-checks.js'
 import { checkExactWrite, checkQuorum } from '../arguments/options.js'
-import type { ClusterCore } from '../cluster/core.js'
+import type { BackgroundCore, ClusterCore } from '../cluster/core.js'
 import { readContext } from '../home/homed-contexts.js'
 import type { EncodedValue } from '../values/codec.js'
 import type { BucketKeys } from './bucket-keys.js'
@@ -66,7 +66,7 @@ export function mergingPut(key: Pick<Put, 'key' | 'hash'>, value: Uint8Array, ne
 
 /** Asks the replicas to merge an encoded object into theirs, keeping its versions and emitting no event. */
 export function mergeObject(
-  core: ClusterCore,
+  core: BackgroundCore,
   key: Pick<Put, 'key' | 'hash'>,
   value: Uint8Array,
   needs: Omit<MergeNeeds, 'pw'>,

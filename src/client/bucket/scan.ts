@@ -24,7 +24,7 @@ import {
   requestShape,
   timeoutOf,
 } from '../arguments/option-checks.js'
-import type { ClusterCore, PartitionCursor } from '../cluster/core.js'
+import type { BackgroundCore, ClusterCore, PartitionCursor } from '../cluster/core.js'
 import { pageOf, visibleRows } from '../transactions/locked-keys.js'
 import { withIsolation } from '../transactions/reads.js'
 import type { Timing } from '../watch/event-clock.js'
@@ -296,7 +296,7 @@ const pauseMsMax: Millis = 2_000
 
 /** Reads a page with retries, for long-running work that must outlast restarting or busy nodes. */
 export async function readPageWithRetries(
-  core: ClusterCore,
+  core: BackgroundCore,
   timing: Timing,
   request: Scan,
 ): Promise<ScanResponse> {
@@ -307,7 +307,7 @@ export async function readPageWithRetries(
 
 /** Yields the pages of one partition in order, retrying each as necessary. */
 export async function* pagesWithRetries(
-  core: ClusterCore,
+  core: BackgroundCore,
   timing: Timing,
   request: Omit<Scan, 'type' | 'after' | 'limit'>,
 ): AsyncGenerator<ScanResponse> {

@@ -18,7 +18,6 @@ import { invalidationsBucket } from '../../client/catalog/internal-buckets.js'
 import type { ExactRequest, ExactResponse } from '../../client/home/exact/route.js'
 import type { Departed, HomeLink, HomeState } from '../../client/home/home-link.js'
 import type { CheckedHomeSettings } from '../../client/home/settings.js'
-import type { Requests } from '../../client/requests/requests.js'
 import { threadTiming } from '../../client/watch/event-clock.js'
 import { replicatorModule } from '../../program.js'
 import type { HomedKey } from '../../replication/home.js'
@@ -46,7 +45,7 @@ const clock = { ...backgroundClock, wall }
 
 /** The parts of the cluster that the home uses. */
 interface Served {
-  readonly cluster: HostCluster
+  readonly cluster: HostCluster & CacheCluster
   readonly copies: ClusterCopies
   readonly publish: (state: HomeState) => void
 }
@@ -94,7 +93,7 @@ export class HostHome implements HomeLink {
     const { core } = cluster
     const isHomed = (bucket: string) => storedProperties(bucket).home === 'all'
     const host: HostCluster = {
-      core: { ...core, current: { ...core.current, requests: core.current.requests.background as Requests } },
+      core: { current: { ...core.current, requests: core.current.requests.background } },
       hasBucket: (name) => cluster.hasBucket(name),
       storedNames: () => cluster.storedNames(),
       storedBucket: (name, options) => {

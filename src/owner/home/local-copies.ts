@@ -13,12 +13,11 @@ import { queueMicrotask } from '../../base/system/real-time.js'
 import type { Key } from '../../base/units.js'
 import type { BucketOptions, BucketProperties } from '../../client/api/api.js'
 import { isCacheBucket } from '../../client/arguments/keys.js'
-import { noOptions } from '../../client/arguments/option-checks.js'
 import { BucketKeys } from '../../client/bucket/bucket-keys.js'
 import { mergeObject } from '../../client/bucket/make-put.js'
-import { type FoundObject, readObject, readUnconfirmed } from '../../client/bucket/read-object.js'
+import { type FoundObject, readInBackground, readUnconfirmed } from '../../client/bucket/read-object.js'
 import { pagesWithRetries } from '../../client/bucket/scan.js'
-import type { ClusterCore } from '../../client/cluster/core.js'
+import type { BackgroundCore } from '../../client/cluster/core.js'
 import type { BucketWatch, KeyEvent } from '../../client/watch/bucket-watches.js'
 import type { ClientEvents } from '../../client/watch/client-events.js'
 import { type Timing, threadTiming } from '../../client/watch/event-clock.js'
@@ -38,7 +37,7 @@ type HoldWrites = (buckets: readonly string[], confirmed: Promise<void>, failed:
 
 /** The cluster of this host. */
 export interface HostCluster {
-  readonly core: ClusterCore
+  readonly core: BackgroundCore
   hasBucket(name: string): boolean
   /** Creates a bucket with these options and a home, unless a queued change creates it first. */
   storedBucket(name: string, options: BucketOptions<unknown>): unknown
@@ -117,7 +116,7 @@ export class ClusterCopies implements LocalCopies {
     const { internal, words } = this.prepare(key)
     const found = readUnconfirmed(core, properties, words)
     if (found !== undefined) return found
-    if (!properties.exact) return readObject(core.current, properties, words.hash, internal, noOptions)
+    if (!properties.exact) return readInBackground(core, properties, words.hash, internal)
     // An exact get would go to the home.
     const { conflicts, n, r } = properties
     const get = { type: 'get', key: internal, hash: words.hash, conflicts, n, r, pr: 0 } as const
@@ -128,7 +127,7 @@ export class ClusterCopies implements LocalCopies {
   async readExactly(key: HomedKey): Promise<StoredObject | undefined> {
     const { internal, words } = this.prepare(key)
     const properties = this.storedProperties(partsOf(key).bucket)
-    return (await readObject(this.cluster.core.current, properties, words.hash, internal, noOptions)).object
+    return (await readInBackground(this.cluster.core, properties, words.hash, internal)).object
   }
 
   isExact(bucket: string): boolean {
@@ -247,7 +246,7 @@ function withoutBytes({ clock, siblings }: StoredObject): StoredObject {
 const partitionsAtOnce = 16
 
 async function* keysSince(
-  core: ClusterCore,
+  core: BackgroundCore,
   timing: Timing,
   bucket: string,
   { conflicts, n, r }: BucketProperties,

@@ -261,6 +261,7 @@ function clusterOf(world: World, incarnation: SimIncarnation, timing: Timing): H
   const current: Partial<CoreParts> = {
     ...{ generations, homes, events, propertiesOf, partitions: ring.partitions, shared: world.shared },
     requests: new SimRequests(world, incarnation) as unknown as CoreParts['requests'],
+    timeoutMs: timeoutMsDefault,
     creationOf: () => 0,
     hashKey: (words, key) => packAndHash(ring, words, key),
     areRequestsLate: () => timing.now() % lateEveryMs < lateMs,
