@@ -170,6 +170,27 @@ describe.runIf(process.platform === 'linux')('between two holders', () => {
     expect(cache.peek('key')).toBeUndefined()
   })
 
+  test('a batch that cannot use an earlier one loads all of its keys at the same time', async () => {
+    const { dir, cache, caches } = await open()
+    const keys = Array.from({ length: 500 }, (_, at) => `key ${at}`)
+    const { runs, load, started } = gatedLoader()
+    let asked = 0
+    const loadMany = (some: string[]) => {
+      asked += some.length
+      return load().then((value) => some.map(() => value))
+    }
+    const first = cache.getOrSetMany(keys, loadMany)
+    await started(1)
+    seize(dir)
+    await until('the thread has noticed', () => caches.isDetached)
+    const second = cache.getOrSetMany(keys, loadMany)
+    await until('the keys have joined', () => cache.stats().joined === keys.length)
+    runs[0]('first')
+    await until('all keys are loading again', () => asked === 2 * keys.length)
+    for (const run of runs) run('second')
+    expect([...new Set(await first), ...new Set(await second)]).toEqual(['first', 'second'])
+  })
+
   test.each([undefined, 'socket'] as const)(
     'a key has one loader at a time, which serves only the calls that preceded it (memory: %s)',
     async (memory) => {

@@ -15,11 +15,19 @@ import { loaderKeyOf } from './key-space.js'
 import { LoadBatch, windowKeys } from './load-batch.js'
 import { abortedCall } from './load-waiters.js'
 import type { Lookup, Misses } from './misses.js'
+import type { LoadSuccess } from './outcome.js'
 import type { PausedBatch } from './paused-batches.js'
+
+interface Miss<T> {
+  readonly position: number
+  readonly lookup: Promise<Lookup<T>>
+  /** Set if the key has not waited for the second pass. */
+  result?: Promise<LoadSuccess<T>>
+}
 
 export class BatchCall<T> implements PausedBatch {
   private readonly values: T[]
-  private readonly missed: { readonly position: number; readonly lookup: Promise<Lookup<T>> }[] = []
+  private readonly missed: Miss<T>[] = []
   private readonly batch: LoadBatch<T>
   /** The position that the first pass visits next. */
   private next = 0
@@ -91,8 +99,19 @@ export class BatchCall<T> implements PausedBatch {
     const loaderKey = loaderKeyOf(this.keys[position] as KeyInput)
     batch.expect()
     const lookup = this.misses.lookUp({ stored, loaderKey, loader: batch, position, options })
-    lookup.then(batch.decided, batch.decided)
-    this.missed.push({ position, lookup })
+    const miss = { position, lookup }
+    lookup.then((found) => this.lookedUp(miss, found), batch.decided)
+    this.missed.push(miss)
+  }
+
+  /** In the second pass, the keys that need another load would call the loader once per window, in series. */
+  private lookedUp(miss: Miss<T>, found: Lookup<T>): void {
+    if (found.type === 'joined' && found.isTooOld) {
+      miss.result = Promise.resolve(this.misses.resultOf(found))
+      // The second pass reports the failure.
+      miss.result.catch(() => {})
+    }
+    this.batch.decided()
   }
 
   private storedKeyAt(position: number): KeyInput {
@@ -126,7 +145,7 @@ export class BatchCall<T> implements PausedBatch {
     while (missed.length > 0) {
       const window = missed.splice(-windowKeys).reverse()
       const results = await Promise.all(
-        window.map(({ lookup }) => lookup.then((found) => misses.resultOf(found)).catch(fail)),
+        window.map((miss) => miss.lookup.then((found) => miss.result ?? misses.resultOf(found)).catch(fail)),
       )
       for (const [at, { position }] of window.entries()) {
         const result = results[at]
