@@ -319,6 +319,9 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   private async beginRequests(): Promise<void> {
     this.directory?.fencePredecessor()
     await this.quorums.start()
+    // Reads do not look for hints on a key's replicas, but a new replica may have been its fallback.
+    const hasHints = () => this.ring.nodes.some((node) => this.nodes.serving.hasHints(node))
+    if (this.quorums.replicasMax > 0) await pollUntil(() => !hasHints(), hintsMsMax)
     await this.managed.start()
     this.nodes.membership.resume()
     this.housekeeping.startSweeping()
@@ -447,3 +450,5 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
 const closeMsMax = 10_000
 /** How long a failed open waits for its nodes to stop. */
 const abandonMsMax = 60_000
+/** How long an opening that changes quorums waits for the delivery of hints. */
+const hintsMsMax = 5_000
