@@ -3,8 +3,8 @@
 //
 // - On SIGTERM, it exits as soon as the last process has left, because service managers signal the
 //   application and its holder together.
-// - On SIGINT or `ringspun stop`, it shuts down gracefully once an attached process has a standby ready. After
-//   SIGINT, whose sender has no response to wait for, it waits only while processes are writing.
+// - On SIGINT or `ringspun stop`, it shuts down gracefully once an attached process has a standby ready.
+//   After SIGINT, whose sender has no response to wait for, it waits only while processes are writing.
 // - On a second SIGTERM or SIGINT, it does so at once, and the attached processes spawn a new holder.
 
 import { writeSync } from 'node:fs'
