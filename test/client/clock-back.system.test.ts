@@ -35,6 +35,15 @@ test('a cache loads again in place of a value or a failure from the future', asy
   for (const key of ['tea', 'jam']) expect(await cache.getOrSet(key, () => 'new')).toBe('new')
 })
 
+test('a run of hits does not reuse the reading of a fake clock that has been removed', async () => {
+  const cache = cluster.cache<string>('runs', { ttl: hourMs })
+  await tomorrow(async () => {
+    await cache.set('tea', 'old')
+    for (let hit = 0; hit < 100; hit++) cache.peek('tea')
+  })
+  expect(cache.peek('tea')).toBeUndefined()
+})
+
 test('a rate limit keeps its count, and ends within one window', async () => {
   const store = expressRateLimitStore(cluster.bucket('limits', { conflicts: 'last-write-wins' }))
   store.init({ windowMs: hourMs })

@@ -97,7 +97,7 @@ function readClockForHit(): Millis {
   const at = cacheWall()
   lastReading = at - (movedMs[0] as Millis)
   if (++hits === exactHits) setImmediate(endRun)
-  hitsLeft = hits >= exactHits ? hitsPerReading : 0
+  hitsLeft = hits >= exactHits && Date.now === systemNow ? hitsPerReading : 0
   return at
 }
 
