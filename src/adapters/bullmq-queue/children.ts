@@ -133,6 +133,8 @@ function derive(
   // Another process may have published that child meanwhile. Only a retry or a failure drops the result.
   const hasResult = link?.token === token && (known === 'processed' || known === 'ignored')
   if (hasResult && state === 'unprocessed' && child.list !== 'adding' && !isEnding) return undefined
+  // A restored child that lacks its own children fails without running, so its result is still the latest.
+  if (hasResult && child.job.failedReason === incomplete) return undefined
   // An attempt to add the child again was rolled back, which must not erase the earlier result.
   if (state === 'lost' && known !== 'unprocessed') return undefined
   if (state === 'lost' && link?.earlier !== undefined)

@@ -27,6 +27,7 @@ async function startProcess(
   const take = () => worker.getNextJob('token', { block: false }) as Promise<Job | undefined>
   return {
     queue,
+    flows,
     take,
     /** The first step of `take`, after which BullMQ advances the scheduler of the job. Returns the job id. */
     claim: async () => (await worker.getBackend().moveToActive('token'))[1] as string,
@@ -403,4 +404,26 @@ test.each([
   await complete(sibling)
   const values = await parent.getChildrenValues()
   expect([await parent.getState(), values['bull:q:child']]).toEqual([state, result])
+})
+
+test('a running parent keeps the restored result of a child whose own children are missing', async () => {
+  const store = new MemoryStore()
+  const { flows, take, completeNext } = await startProcess(store)
+  const node = (jobId: string, ...children: object[]) => ({
+    name: jobId,
+    queueName: 'q',
+    opts: { jobId, removeOnComplete: true, failParentOnFailure: jobId !== 'parent' },
+    ...(children.length > 0 && { children }),
+  })
+  await flows.add(node('parent', node('child', node('grandchild'))))
+  await completeNext('leaf')
+  const released = store.read('job:bull:q:child').value
+  await completeNext('one')
+  const parent = (await take()) as Job
+  store.write('job:bull:q:child', released)
+  const child = (await (await startProcess(store)).take()) as Job
+  expect(child.deferredFailure).toBe('a child job is missing from the restored backup')
+  await child.moveToFailed(new Error(child.deferredFailure), 'token')
+  expect(await parent.getChildrenValues()).toEqual({ 'bull:q:child': 'one' })
+  await parent.moveToCompleted('done', 'token', false)
 })
