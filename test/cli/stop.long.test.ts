@@ -15,6 +15,8 @@ test('stop shuts down a holder, which is replaced only if processes are still at
   await member.do('put', { key: 'k', value: 1 })
   const first = holderOf(dir)
   expect(ringspun('stop', '--dir', dir)).toMatchObject({ status: 0, stdout: `stopped process ${first}\n` })
+  // A get would not wait for the new holder, because it reads the old holder's memory.
+  await member.do('putAgain', { key: 'other', value: 2 })
   expect(await member.do('get', { key: 'k', options: { timeout: 60_000 } })).toEqual([1])
   expect(holderOf(dir)).not.toBe(first)
   await member.do('close')
