@@ -143,6 +143,7 @@ test('a cache gives space back when other files fill the disk, and warns once', 
   await cluster.bucket('orders').put('first', 1)
   await diskBytesOf(cache).toBe(0)
   await expect.poll(freeBytes, patient).toBeGreaterThan(60 * MiB)
+  await expect.poll(lowWarnings, patient).not.toEqual([])
   await cache.set('new', 'in memory')
   await cluster.bucket('orders').put('second', 2)
   expect([await cache.get('new'), cache.stats().diskBytes]).toEqual(['in memory', 0])
