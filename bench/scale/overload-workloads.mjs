@@ -12,6 +12,13 @@ export const kinds = {
   },
   counter: { open: users, write: (bucket, id) => bucket.counter(`page-${id % keys}`).add() },
   update: { open: users, write: (bucket, id) => bucket.update(`user-${id % keys}`, (sum = 0) => sum + 1) },
+  transaction: {
+    open: (cluster) => ({ cluster, stock: cluster.bucket('stock', { exact: true }) }),
+    write({ cluster, stock }, id) {
+      const pair = [`item-${id % keys}`, `order-${id % keys}`].map((key) => [stock, key])
+      return cluster.update(pair, ([sold = 0]) => [sold + 1, id])
+    },
+  },
   delete: { open: (cluster) => cluster.bucket('carts'), write: (bucket, id) => bucket.delete(`cart-${id}`) },
   set: {
     open: (cluster) => cluster.cache('pages'),

@@ -4,13 +4,14 @@
 // last six seconds, divided by the capacity, and it has recovered when a write takes under 200 ms again.
 //
 //     --only REGEXP     selects among burst, sustained and fairness
-//     --kinds REGEXP    selects among put, sibling, counter, update, delete and set
+//     --kinds REGEXP    selects among put, sibling, counter, update, transaction, delete and set
 //     --count N         the size of a burst, default 20000
 //     --times N         the multiple of the capacity, default 2
 //     --transport NAME  threads (default), shared or socket
 //     --senders N       the processes that flood in `fairness`, default 4, beside one that writes every 50 ms
 //     --earlier COMMIT  also runs that commit or built checkout
 
+import { stopHolder } from '../../dist/processes/reach-holder.js'
 import { checkOptions, selectNames, UsageError, wholeNumber } from '../arguments.mjs'
 import { buildsToCompare } from '../builds.mjs'
 import { diskDirectory, table, temporaryDirectory } from '../tools.mjs'
@@ -65,6 +66,7 @@ async function runRow(mode, parent, settings) {
     return await modes[mode](open, settings)
   } finally {
     await Promise.all(workers.map((worker) => worker.stop()))
+    await stopHolder(`${dir}/data`)
     remove()
   }
 }
