@@ -1,0 +1,47 @@
+// A successor lets other processes read the old holder's memory while it opens, unless one of its steps could
+// make that memory wrong.
+
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { Cluster } from '../../dist/index.js'
+import { LocalCluster } from '../../dist/owner/cluster/cluster.js'
+import { openCluster } from '../../dist/owner/cluster/open-cluster.js'
+import { isDataDirectoryFree } from '../../dist/storage/data-directory.js'
+import { until } from '../runtime/threads/cluster-helpers.js'
+import { holderOf, sharedDirectory } from './members.js'
+
+const shape = { nodes: 3, threads: 0, partitions: 8, memory: 16 << 20, timeout: 60_000, log: () => {} }
+
+/** Blocks, so that this thread cannot spawn a holder before the test has locked the directory. */
+function killHolderSync(dir: string): void {
+  process.kill(holderOf(dir), 'SIGKILL')
+  for (const end = Date.now() + 30_000; !isDataDirectoryFree(dir) && Date.now() < end; )
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5)
+}
+
+test.runIf(process.platform === 'linux').each([
+  ['continue while a successor recovers', { value: 'row' }],
+  ['stop before a successor lowers n', { options: { n: 1, r: 1, w: 1 } }],
+  ['stop before a successor repairs a store', { removed: 'node-1/objects' }],
+])('reads of the old memory %s', async (_, row) => {
+  const dir = sharedDirectory()
+  const reader = await Cluster.open({ ...shape, dir, shared: { lingerMs: 0 } })
+  onTestFinished(() => reader.close())
+  const bucket = reader.bucket('rows')
+  await bucket.put('key', 'row', { w: 3, dw: 3 })
+  await until('memory is readable', () => bucket.getSync('key') !== undefined)
+
+  const seen: unknown[] = []
+  const { beginRequests } = LocalCluster.prototype
+  const spy = vi.spyOn(LocalCluster.prototype, 'beginRequests').mockImplementation(function () {
+    seen.push(bucket.getSync('key')?.value)
+    return beginRequests.call(this)
+  })
+  onTestFinished(() => spy.mockRestore())
+  killHolderSync(dir)
+  if (row.removed !== undefined) rmSync(join(dir, row.removed), { recursive: true })
+  const successor = await openCluster({ ...shape, ...row.options, dir }, undefined, { hasReaders: true })
+  await successor.close()
+  expect(seen).toEqual([row.value])
+})
