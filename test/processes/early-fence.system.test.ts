@@ -42,6 +42,8 @@ test.runIf(process.platform === 'linux').each([
   killHolderSync(dir)
   if (row.removed !== undefined) rmSync(join(dir, row.removed), { recursive: true })
   const successor = await openCluster({ ...shape, ...row.options, dir }, undefined, { hasReaders: true })
+  // The reader would spawn a holder as soon as the directory is free.
+  await reader.close()
   await successor.close()
   expect(seen).toEqual([row.value])
 })
