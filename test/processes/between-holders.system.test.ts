@@ -13,7 +13,7 @@ import { isSpawning, stopHolder } from '../../dist/processes/reach-holder.js'
 import { isDataDirectoryFree, openDataDirectory } from '../../dist/storage/data-directory.js'
 import { lockFile, unlockFile } from '../../dist/storage/file-lock.js'
 import { temporary, until } from '../runtime/threads/cluster-helpers.js'
-import { holderOf, sharedDirectory } from './members.js'
+import { holderOf, killHolderSync, sharedDirectory } from './members.js'
 
 const shape = { nodes: 1, threads: 0, partitions: 8, memory: 16 << 20, timeout: 60_000 }
 
@@ -30,16 +30,11 @@ async function open(memory?: 'socket') {
 
 /** Kills the holder, and locks the directory like a successor before this thread can spawn one. */
 function seize(dir: string, defersFence = true) {
-  process.kill(holderOf(dir), 'SIGKILL')
-  for (const end = Date.now() + 30_000; Date.now() < end; ) {
-    const directory = attempt(() => openDataDirectory(dir, {}, '0.7.0', 1, undefined, defersFence))
-    if (directory !== undefined) {
-      onTestFinished(() => void (directory.isOpen && directory.close()))
-      return directory
-    }
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5)
-  }
-  throw new Error('the directory is still locked')
+  const directory = killHolderSync(dir, () =>
+    attempt(() => openDataDirectory(dir, {}, '0.7.0', 1, undefined, defersFence)),
+  )
+  onTestFinished(() => void (directory.isOpen && directory.close()))
+  return directory
 }
 
 /** Returns a loader whose runs end when the test says so. */

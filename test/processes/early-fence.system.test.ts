@@ -9,16 +9,9 @@ import { LocalCluster } from '../../dist/owner/cluster/cluster.js'
 import { openCluster } from '../../dist/owner/cluster/open-cluster.js'
 import { isDataDirectoryFree } from '../../dist/storage/data-directory.js'
 import { until } from '../runtime/threads/cluster-helpers.js'
-import { holderOf, sharedDirectory } from './members.js'
+import { killHolderSync, sharedDirectory } from './members.js'
 
 const shape = { nodes: 3, threads: 0, partitions: 8, memory: 16 << 20, timeout: 60_000, log: () => {} }
-
-/** Blocks, so that this thread cannot spawn a holder before the test has locked the directory. */
-function killHolderSync(dir: string): void {
-  process.kill(holderOf(dir), 'SIGKILL')
-  for (const end = Date.now() + 30_000; !isDataDirectoryFree(dir) && Date.now() < end; )
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5)
-}
 
 test.runIf(process.platform === 'linux').each([
   ['continue while a successor recovers', { value: 'row' }],
@@ -39,7 +32,7 @@ test.runIf(process.platform === 'linux').each([
     return beginRequests.call(this)
   })
   onTestFinished(() => spy.mockRestore())
-  killHolderSync(dir)
+  killHolderSync(dir, () => isDataDirectoryFree(dir) || undefined)
   if (row.removed !== undefined) rmSync(join(dir, row.removed), { recursive: true })
   const successor = await openCluster({ ...shape, ...row.options, dir }, undefined, { hasReaders: true })
   // The reader would spawn a holder as soon as the directory is free.

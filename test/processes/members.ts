@@ -103,6 +103,20 @@ export async function killHolder(dir: string, signal: NodeJS.Signals = 'SIGKILL'
   return pid
 }
 
+/**
+ * Kills the holder process, and blocks until `poll` returns a value. This thread therefore cannot spawn
+ * another holder before the test has locked the directory.
+ */
+export function killHolderSync<T>(dir: string, poll: () => T | undefined): T {
+  process.kill(holderOf(dir), 'SIGKILL')
+  for (const end = Date.now() + 30_000; Date.now() < end; ) {
+    const result = poll()
+    if (result !== undefined) return result
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5)
+  }
+  throw new Error('the directory is still locked')
+}
+
 export const options = { nodes: 3, partitions: 16, memory: 32 * 1024 * 1024 } as const
 
 /** Creates a directory that is removed when the test finishes, after its holder has been killed. */
