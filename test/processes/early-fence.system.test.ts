@@ -17,6 +17,7 @@ test.runIf(process.platform === 'linux').each([
   ['continue while a successor recovers', { value: 'row' }],
   ['stop before a successor lowers n', { options: { n: 1, r: 1, w: 1 } }],
   ['stop before a successor repairs a store', { removed: 'node-1/objects' }],
+  ['stop before a successor changes the ring', { changesRing: true }],
 ])('reads of the old memory %s', async (_, row) => {
   const dir = sharedDirectory()
   const reader = await Cluster.open({ ...shape, dir, shared: { lingerMs: 0 } })
@@ -28,6 +29,8 @@ test.runIf(process.platform === 'linux').each([
   const seen: unknown[] = []
   const { beginRequests } = LocalCluster.prototype
   const spy = vi.spyOn(LocalCluster.prototype, 'beginRequests').mockImplementation(function () {
+    // Membership gossip makes this call if it arrives while the cluster is opening.
+    if (row.changesRing) this.nodes.beginChange(this.ring.owners)
     seen.push(bucket.getSync('key')?.value)
     return beginRequests.call(this)
   })
