@@ -6,14 +6,16 @@ last_releases=(d2cefd01 1079561a)
 
 common='workflow short journeys chaos upgrade model system long simulated seeds'
 # test/support/rotation.ts also knows the number of slices.
-slices=(package platforms faults cores)
-# Each of these steps runs a different quarter of its checks in each slice.
+slices=(package platforms upgrades faults checkers cores)
+# Each of these steps runs a different share of its checks in each slice.
 in_every_slice='life-cycle rotating-tests planted all-scenario-seeds all-unit-seeds lessons'
 declare -A only_in=(
   [package]='installs more-journeys redis-benchmark'
-  [platforms]='runtimes more-upgrades'
-  [faults]='more-chaos model-plants fuzz'
-  [cores]='linearizable eight-cores'
+  [platforms]='runtimes'
+  [upgrades]='more-upgrades'
+  [faults]='more-chaos'
+  [checkers]='linearizable model-plants fuzz'
+  [cores]='eight-cores'
 )
 
 phase_of() {
@@ -122,7 +124,7 @@ step_all_unit_seeds() { RINGSPUN_RUNS=1 suite_on_node_24 short $(seeded_share te
 
 # Fails if an experiment cannot finish, which the command's exit code does not show. Verdicts are not judged.
 step_lessons() {
-  local shares=(quorums,fig-5 fig-4,table-2 fig-6,section-6.3 fig-8,section-6.5)
+  local shares=(quorums,fig-5 fig-8 fig-4 fig-6,section-6.3 section-6.5 table-2)
   node dist/cli/main.js paper --quick --json --only "${shares[RINGSPUN_SLICE_INDEX]}" --out "$work/paper.html" \
     >"$work/paper.json" || return
   node -e 'for (const { id, finding, error } of require(process.argv[1]).lessons) {

@@ -39,7 +39,7 @@ for (const [modeIndex, mode] of modes.entries()) {
   for (const [event, column] of shuffled(possible, seededRandom(seed, modeIndex)).slice(0, count)) {
     const eventIndex = Object.keys(columns).indexOf(event)
     // A slice of CI runs each event in only one of the four main modes.
-    if (!isInSlice(eventIndex + modeIndex)) continue
+    if (!isInSlice(eventIndex + modeIndex, 4)) continue
     test.concurrent(`every call survives ${event} (${mode})`, async ({ onTestFinished, skip }) => {
       const {
         waves,

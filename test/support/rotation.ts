@@ -7,7 +7,7 @@ const numberIn = (name: string) => (process.env[name] ? Number(process.env[name]
 export const rotation = numberIn('RINGSPUN_ROTATION')
 
 const sliceIndex = numberIn('RINGSPUN_SLICE_INDEX')
-const sliceCount = 4
+const sliceCount = 6
 
 /** Returns up to 1,000 seeds that no other rotation number yields. Use them only where any seed must pass. */
 export function freshSeeds(count: number): number[] {
@@ -15,9 +15,12 @@ export function freshSeeds(count: number): number[] {
   return Array.from({ length: count }, (_, index) => rotation * 1_000 + index)
 }
 
-/** Whether the check at this position of a list runs in the current slice. Each runs in exactly one. */
-export function isInSlice(position: number): boolean {
-  return sliceIndex === undefined || position % sliceCount === sliceIndex
+/**
+ * Whether the check at this position of a list runs in the current slice, which takes every `period`th check.
+ * By default, each check runs in exactly one slice. With a shorter period, it runs in at least one.
+ */
+export function isInSlice(position: number, period = sliceCount): boolean {
+  return sliceIndex === undefined || position % period === sliceIndex % period
 }
 
 /** Returns the checks that run in the current slice. */
