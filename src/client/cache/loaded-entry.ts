@@ -45,6 +45,8 @@ export function successOf<T>(
   const { settings } = context
   const { ttl = options.ttl ?? settings.ttl } = kept
   const { stale = options.stale ?? settings.stale, grace = options.grace ?? settings.grace } = kept
+  // A loader that passes 0 to `keep` has usually computed it, for example from `max-age=0`.
+  if (ttl === 0 && stale + grace === 0) settings.warnOfZeroTtl(options)
   const { prefixes } = context.keys
   const tags = internalTagsOf(options)
   if (options.tags !== undefined || kept.tags !== undefined)

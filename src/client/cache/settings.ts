@@ -6,7 +6,7 @@ import type { Millis } from '../../base/units.js'
 import type { CacheField, CacheOptionsTable } from '../../runtime/shared/cache-options.js'
 import { setImmediate } from '../../runtime/threads/clock.js'
 import type { Codec } from '../values/codec.js'
-import type { CacheOptions } from './api.js'
+import type { CacheOptions, Lifetime } from './api.js'
 import type { CacheTables } from './tables.js'
 
 const defaults = {
@@ -76,6 +76,18 @@ export class CacheSettings {
       left.map((field) => `${field}: ${inspect(values[field])}`).join(', ')
     tables.warn(
       `the cache ${name} keeps { ${list(this)} } from a process or thread that has exited. Pass these options to cluster.cache() to keep them, or { ${list(reportedDefaults)} } to restore the defaults`,
+    )
+  }
+
+  /** Warns once if `ttl: 0` leaves entries no lifetime, because in a bucket it means the opposite. */
+  warnOfZeroTtl(given: Lifetime): void {
+    if (given.ttl !== 0 || (given.stale ?? this.stale) > 0 || (given.grace ?? this.grace) > 0) return
+    const { tables, name } = this
+    const subject = `ttl: 0 in the cache ${name}`
+    if (tables.warned.has(subject)) return
+    tables.warned.add(subject)
+    tables.warn(
+      `${subject} makes values expire immediately, so they are not cached. For values that never expire, pass ttl: Infinity`,
     )
   }
 
