@@ -6,11 +6,11 @@
 // Invariant: a mark and its options count only while the mark is locked. A thread that cannot create one, as
 // on a full disk, runs without it, because a holder never attaches two client protocols anyway.
 
-import { randomBytes } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { RingspunError } from '../base/errors.js'
 import { attempt } from '../base/system/attempt.js'
+import { randomBytes } from '../base/system/entropy.js'
 import { clientProtocol, version } from '../base/version.js'
 import { lockFile, unlockFile } from '../storage/file-lock.js'
 import { type CommonOptions, commonOf, type PassedOptions } from './holder-options.js'

@@ -13,7 +13,6 @@
 // Invariant: only processes of the user who owns the folder, and root, use it. Another user replaces it only
 // while holding the lock of the data directory.
 
-import { randomBytes } from 'node:crypto'
 import {
   lstatSync,
   mkdirSync,
@@ -30,6 +29,7 @@ import { basename, dirname, join, resolve } from 'node:path'
 import { RingspunError, withRemedy } from '../base/errors.js'
 import { attempt } from '../base/system/attempt.js'
 import { blockThread } from '../base/system/block-thread.js'
+import { randomBytes } from '../base/system/entropy.js'
 import { fenceLastHolder } from '../base/system/fence-file.js'
 import { renameWithRetry } from '../base/system/rename.js'
 import type { Millis } from '../base/units.js'

@@ -12,6 +12,7 @@ import { RingspunError } from '../base/errors.js'
 import { areProgramsInstalled, deploymentId, installedAt } from '../base/installation/installation.js'
 import { limits } from '../base/limits.js'
 import { attempt } from '../base/system/attempt.js'
+import { systemNow } from '../base/system/real-time.js'
 import type { Millis } from '../base/units.js'
 import { version } from '../base/version.js'
 import type { ClusterOptions } from '../client/api/api.js'
@@ -72,7 +73,7 @@ export async function holdDirectory(
     shutdown.isHandingOver ? shutdown.now('SIGINT') : shutdown.handOver('SIGINT', listener),
   )
   const log: NonNullable<ClusterOptions['log']> = (level, text) => {
-    writeError(`${new Date().toISOString()} ${level} ${text}`)
+    writeError(`${new Date(systemNow()).toISOString()} ${level} ${text}`)
     listener.log(level, text)
   }
   try {

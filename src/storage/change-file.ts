@@ -6,7 +6,6 @@
 // Invariant: a call that starts after `publish` has resolved to true sees every change that was added before.
 // The file needs no fsync, because it means nothing once the holder has exited.
 
-import { randomBytes } from 'node:crypto'
 import {
   closeSync,
   constants,
@@ -22,6 +21,7 @@ import { truncate, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type Clock, sleep } from '../base/retry.js'
 import { attempt } from '../base/system/attempt.js'
+import { randomBytes } from '../base/system/entropy.js'
 import type { Millis } from '../base/units.js'
 
 /** How long a client relies on its last check of the file. */

@@ -10,13 +10,14 @@
 //     DIR/processes/      the state that processes share when they use the cluster together
 //     DIR/node-N/         node N's store and high-water file; owner.json names the cluster and node
 
-import { randomBytes } from 'node:crypto'
 import { accessSync, constants, existsSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { assert } from '../base/assert.js'
 import { RingspunError, withRemedy } from '../base/errors.js'
 import { limits } from '../base/limits.js'
+import { randomBytes } from '../base/system/entropy.js'
 import { prepareFence } from '../base/system/fence-file.js'
+import { systemNow } from '../base/system/real-time.js'
 import type { NodeId } from '../base/units.js'
 import { damageFile } from './damage-record.js'
 import { makeDirectory } from './directories.js'
@@ -560,7 +561,7 @@ function newIdentity(wanted: WantedLayout, version: string, nodesDefault: number
     hash: wanted.hash ?? 'halfsip',
     seed: wanted.seed ?? [random.readUInt32LE(16), random.readUInt32LE(20)],
     createdBy: version,
-    created: new Date().toISOString(),
+    created: new Date(systemNow()).toISOString(),
   }
 }
 

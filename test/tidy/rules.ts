@@ -145,6 +145,30 @@ export const impureMembers: readonly (readonly [string, string, string])[] = [
   ['Math', 'random', 'use turn.random'],
 ]
 
+/** The last layer of the library that the simulation of processes runs. */
+export const lastSimulatedLayer: Layer = 'src/processes'
+
+/** The only files up to that layer that may read the system's clocks or draw random numbers from it. */
+export const seams: readonly string[] = [
+  'src/base/system/entropy.ts',
+  'src/base/system/fake-timers.ts',
+  'src/base/system/real-time.ts',
+  'src/runtime/threads/clock.ts',
+]
+
+/** Globals that bypass the seams, unless a file imports the name. */
+export const timerNames: readonly string[] = [
+  'performance',
+  'queueMicrotask',
+  'setImmediate',
+  'setInterval',
+  'setTimeout',
+]
+
+/** Members that bypass the seams. */
+export const unseededMembers =
+  /^(Date\.now|Math\.random|process\.(hrtime|uptime)|AbortSignal\.timeout|crypto\..*)$/
+
 /** Only this file in src/ may allocate shared memory, so that other processes can map all of it. */
 export const sharedMemoryFile = 'src/base/system/shared-memory.ts'
 

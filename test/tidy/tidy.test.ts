@@ -16,6 +16,7 @@ import {
   impureNames,
   isPure,
   type Layer,
+  lastSimulatedLayer,
   layerOf,
   layers,
   lineWidthMax,
@@ -23,7 +24,10 @@ import {
   openingLinesMax,
   publicFaces,
   pureImports,
+  seams,
   sharedMemoryFile,
+  timerNames,
+  unseededMembers,
 } from './rules.js'
 import {
   codeLines,
@@ -189,7 +193,36 @@ describe('purity', () => {
     expect(pure.length).toBeGreaterThan(30)
     expectNone(pure.flatMap(impurities))
   })
+
+  it('the library reads clocks and draws random numbers only through its seams', () => {
+    const simulated = layers.slice(0, layers.indexOf(lastSimulatedLayer) + 1)
+    const library = src.filter(({ path }) => simulated.includes(layerOf(path) as Layer))
+    const isSeam = ({ path }: Source) => seams.includes(path)
+    expect(library.filter(isSeam).flatMap(bypasses).length).toBeGreaterThan(seams.length)
+    expectNone(library.filter((source) => !isSeam(source)).flatMap(bypasses))
+  })
 })
+
+function bypasses(source: Source): string[] {
+  const faults: string[] = []
+  const fault = (node: Node, what: string) =>
+    faults.push(`${place(source, node)} uses ${what}: import it from one of ${seams.join(', ')}`)
+  const imports = importsOf(source)
+  for (const { from, names, at } of imports) {
+    const isRandom = from === 'node:crypto' && (names.length === 0 || /random/i.test(names.join()))
+    if (isRandom || /^node:(timers|perf_hooks)/.test(from)) fault(at, from)
+  }
+  const globals = timerNames.filter((name) => !imports.some(({ names }) => names.includes(name)))
+  visit(source.program, (node, _parent, field) => {
+    const member = node.type === 'MemberExpression' && `${nameOf(node['object'])}.${nameOf(node['property'])}`
+    if (member && unseededMembers.test(member)) fault(node, member)
+    const isUsed = node.type === 'Identifier' && (field === 'callee' || field === 'object')
+    if (isUsed && globals.includes(nameOf(node) as string)) fault(node, nameOf(node) as string)
+    const isDate = node.type === 'NewExpression' && nameOf(node['callee']) === 'Date'
+    if (isDate && (node['arguments'] as readonly Node[]).length === 0) fault(node, 'new Date()')
+  })
+  return faults
+}
 
 function impurities(source: Source): string[] {
   const faults: string[] = []

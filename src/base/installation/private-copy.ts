@@ -10,11 +10,11 @@
 // Invariants: only its owner can write to a copy. Its content is verified before every use, so processes may
 // write it concurrently and without fsync, and the user may delete it.
 
-import { randomUUID } from 'node:crypto'
 import * as fs from 'node:fs'
 import { homedir } from 'node:os'
 import { dirname, isAbsolute, join, resolve } from 'node:path'
 import { attempt } from '../system/attempt.js'
+import { randomUUID } from '../system/entropy.js'
 import { checksumOf, distTarget, idOf, listDependencies, type PackageFile } from './package-files.js'
 
 type Files = readonly PackageFile[]

@@ -22,7 +22,7 @@ import { cachedDataVersionTag } from 'node:v8'
 import { Script } from 'node:vm'
 import { crc32 } from 'node:zlib'
 import { attempt } from './attempt.js'
-import { setTimeout } from './real-time.js'
+import { setTimeout, systemNow } from './real-time.js'
 
 const headBytes = 12
 /**
@@ -113,8 +113,8 @@ export function saveCodeCache(file: string, fingerprint: number, runs: number, m
   const temporary = `${file}.new`
   try {
     // Remove a temporary file left by a killed process.
-    const begunAt = statSync(temporary, { throwIfNoEntry: false })?.mtimeMs ?? Date.now()
-    if (Date.now() > begunAt + abandonedAfterMs) unlinkSync(temporary)
+    const begunAt = statSync(temporary, { throwIfNoEntry: false })?.mtimeMs ?? systemNow()
+    if (systemNow() > begunAt + abandonedAfterMs) unlinkSync(temporary)
     const descriptor = openSync(temporary, 'wx', 0o600)
     try {
       const code = make()

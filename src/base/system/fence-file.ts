@@ -6,7 +6,6 @@
 // Invariant: the file is only ever mapped read-only. On a copy-on-write file system, a write to a mapping
 // needs free space, and kills the process with SIGBUS if there is none.
 
-import { randomBytes } from 'node:crypto'
 import {
   closeSync,
   existsSync,
@@ -18,6 +17,7 @@ import {
   writeSync,
 } from 'node:fs'
 import { join } from 'node:path'
+import { randomBytes } from './entropy.js'
 import { libc } from './libc.js'
 
 const prefix = 'lives-'

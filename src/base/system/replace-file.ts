@@ -1,8 +1,8 @@
 // Replaces a cache file that several processes read and write. Readers see it whole, but it is not fsynced.
 
-import { randomUUID } from 'node:crypto'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
+import { randomUUID } from './entropy.js'
 import { renameWithRetry } from './rename.js'
 
 export function replaceFile(path: string, content: Uint8Array | string): void {

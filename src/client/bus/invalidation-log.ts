@@ -6,9 +6,9 @@
 // Invariant: a key has a single writer, which numbers the invalidations that it has ever stored there. A host
 // that compares two versions of a segment thus knows whether it has missed any, without comparing clocks.
 
-import { randomBytes } from 'node:crypto'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
+import { randomBytes } from '../../base/system/entropy.js'
 import type { Millis } from '../../base/units.js'
 import { type How, isSlot } from '../../runtime/shared/invalidations.js'
 

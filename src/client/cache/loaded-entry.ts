@@ -1,5 +1,6 @@
 // Turns the result of a loader or a tier into a cache entry, with its lifetime and tags.
 
+import { randomFraction } from '../../base/system/entropy.js'
 import type { Millis } from '../../base/units.js'
 import { cacheWall } from '../../runtime/threads/clock.js'
 import { pace } from '../requests/pace.js'
@@ -106,5 +107,5 @@ export function failureHeader(startNumber: number, slots: readonly number[]): Ca
 }
 
 function withJitter(ttl: Millis, jitter: number): Millis {
-  return ttl === Number.POSITIVE_INFINITY ? ttl : ttl * (1 - jitter * Math.random())
+  return ttl === Number.POSITIVE_INFINITY ? ttl : ttl * (1 - jitter * randomFraction())
 }

@@ -3,8 +3,8 @@
 //
 // The stored failure alone decides whether an error still applies, so this table needs no invalidation.
 
-import { randomUUID } from 'node:crypto'
 import { limits } from '../../base/limits.js'
+import { randomUUID } from '../../base/system/entropy.js'
 import type { Millis } from '../../base/units.js'
 import { clearTimeout, now, setTimeout } from '../../runtime/threads/clock.js'
 import { timerMsMax } from './load-waiters.js'

@@ -4,9 +4,9 @@
 // Invariants: every write is conditional on the version that was just read, so an owner never overwrites or
 // deletes a claim that is in use. The steps of a lease run one at a time, so no write follows the release.
 
-import { randomUUID } from 'node:crypto'
 import { isTemporary, RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
+import { randomUUID } from '../../base/system/entropy.js'
 import type { Key, Millis } from '../../base/units.js'
 import type { Context, StoredObject } from '../../core/versions/object.js'
 import { now, wall } from '../../runtime/threads/clock.js'

@@ -2,11 +2,11 @@
 // when, which version won, and what the threads decided in the meantime. The request uses messages, and every
 // thread records the messages for its key (core/protocol/explain.ts).
 
-import { randomBytes } from 'node:crypto'
 import { inspect } from 'node:util'
 import { RingspunError } from '../../base/errors.js'
 import { printable } from '../../base/printable.js'
 import { sleep } from '../../base/retry.js'
+import { randomBytes } from '../../base/system/entropy.js'
 import type { Key, Millis, NodeId } from '../../base/units.js'
 import { singleAddress, supervisorThread, threadName } from '../../core/protocol/address.js'
 import type { Explained, Step, Version } from '../../core/protocol/explain.js'

@@ -1,8 +1,8 @@
 // The table of one thread's requests in flight, by ID. It removes those whose response is overdue, and
 // drives the ticks of the send window.
 
-import { randomBytes } from 'node:crypto'
 import { NumberMap } from '../../base/number-map.js'
+import { randomBytes } from '../../base/system/entropy.js'
 import type { Millis, RequestId } from '../../base/units.js'
 import type { Address } from '../../core/protocol/address.js'
 import {

@@ -1,9 +1,9 @@
 // Connects the transaction protocol (src/transactions) to a thread's requests, clock and shared memory.
 
-import { randomBytes } from 'node:crypto'
 import { bucketOf, bucketPrefix } from '../../base/internal-key.js'
 import { getOrInsert } from '../../base/maps.js'
 import { timeLeft } from '../../base/retry.js'
+import { randomBytes } from '../../base/system/entropy.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
 import type { Scan, ScanResponse } from '../../core/protocol/pages.js'
 import type { Range, RangeResponse } from '../../core/protocol/range.js'

@@ -4,9 +4,9 @@
 //
 // Invariant: a thread number is reused only after the incarnation that had it has been fenced.
 
-import { randomBytes } from 'node:crypto'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
+import { randomBytes } from '../../base/system/entropy.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { version } from '../../base/version.js'
 import type { BucketProperties, ClusterHandle } from '../../client/api/api.js'

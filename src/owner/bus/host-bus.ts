@@ -5,7 +5,7 @@
 //
 // Invariant: nothing is retried or sent back to the home, so each subscriber gets a message at most once.
 
-import { randomBytes } from 'node:crypto'
+import { randomBytes } from '../../base/system/entropy.js'
 import type { Millis } from '../../base/units.js'
 import type { ClusterSettings } from '../../client/arguments/options.js'
 import type { BusLink, BusState } from '../../client/bus/bus-link.js'

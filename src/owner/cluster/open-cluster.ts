@@ -1,8 +1,8 @@
 // Opens a cluster: reads or creates its data directory and its ring, and starts the nodes.
 
-import { randomBytes } from 'node:crypto'
 import type { RingspunError } from '../../base/errors.js'
 import { keepPrograms } from '../../base/installation/installation.js'
+import { randomBytes } from '../../base/system/entropy.js'
 import type { Millis } from '../../base/units.js'
 import { version } from '../../base/version.js'
 import type { ClusterOptions } from '../../client/api/api.js'

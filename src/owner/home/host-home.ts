@@ -3,10 +3,10 @@
 //
 // Invariant: the directory is marked as requiring the home feature before any home state is written to it.
 
-import { randomBytes } from 'node:crypto'
 import { RingspunError } from '../../base/errors.js'
 import { findProgram } from '../../base/installation/installation.js'
 import { attempt } from '../../base/system/attempt.js'
+import { randomBytes } from '../../base/system/entropy.js'
 import { importModule } from '../../base/system/import-module.js'
 import type { Millis } from '../../base/units.js'
 import type { HomeStatus } from '../../client/api/reports.js'

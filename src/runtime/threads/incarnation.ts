@@ -1,6 +1,6 @@
 // Generates the random incarnation number for one run of a node, or of an application thread's gateway.
 
-import { randomBytes } from 'node:crypto'
+import { randomBytes } from '../../base/system/entropy.js'
 import type { Incarnation } from '../../base/units.js'
 
 /** Returns 53 random bits, never 0. docs/internals/versions.md explains why that is enough. */

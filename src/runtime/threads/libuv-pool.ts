@@ -1,8 +1,8 @@
 // Knows whether the nodes share libuv's thread pool with an application. The pool has one queue, so an
 // application's password hashes or file operations delay every call that is queued after them.
 
-import { randomBytes } from 'node:crypto'
 import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads'
+import { randomBytes } from '../../base/system/entropy.js'
 import { runtime } from '../../base/system/node-process.js'
 
 const ownsPoolKey = 'ringspun.owns-pool'

@@ -4,6 +4,7 @@
 // Invariant: segments are discarded in the node's own thread and between turns, so no put can open one in
 // the meantime. A reader that still copies from a free segment sees its new reuse count, and retries.
 
+import { randomFraction } from '../../base/system/entropy.js'
 import { discardPages, trimMalloc } from '../../base/system/free-pages.js'
 import type { Millis } from '../../base/units.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
@@ -51,6 +52,6 @@ export class PageRelease {
 
   /** Jitter keeps the replicas from pausing together. */
   private nextTrim(): Millis {
-    return now() + this.nodes * trimEveryMs * (0.5 + Math.random())
+    return now() + this.nodes * trimEveryMs * (0.5 + randomFraction())
   }
 }

@@ -4,6 +4,7 @@
 import { isBlockedByLock, unmetCondition } from '../../../actors/vnode/conditional-puts.js'
 import { refusalOf } from '../../../actors/vnode/operations.js'
 import { copyBytes } from '../../../base/bytes.js'
+import { randomFraction } from '../../../base/system/entropy.js'
 import type { Millis } from '../../../base/units.js'
 import type { ExactRequest, ExactResponse } from '../../../client/home/exact/route.js'
 import { decodeOperation } from '../../../core/crdt/operation.js'
@@ -99,7 +100,7 @@ function newVersion(
       replicaCount: 1,
       isExact: true,
       clockEntriesMax: 1,
-      random: Math.random,
+      random: randomFraction,
     })
     return 'refused' in operated ? { type: 'put-failed', ...refusalOf(operated) } : operated
   }
