@@ -41,7 +41,7 @@ export const errorTable = {
   'context-mismatch': refused('use a context only with the bucket and key that it came from'),
   'context-too-large': refused('pass the context exactly as a get or put returned it'),
   'too-many-siblings': refused(
-    "read the key, merge its values and put the result with the context of that read, or set the bucket's `conflicts` to 'last-write-wins'",
+    "read the key, merge its values and put the result with the context of that read, or set the bucket's `conflicts` to 'last-write-wins', which drops all but the latest sibling",
   ),
   'batch-too-large': refused('split the batch into smaller batches'),
   'transaction-too-large': refused(

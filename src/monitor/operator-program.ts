@@ -19,13 +19,13 @@ import type { Monitor } from './http-server.js'
 /** How often to retry a port in use. The previous holder process or another program may still release it. */
 const retryMs: Millis = 2_000
 
-export function openService(cluster: Cluster, log: Log): OperatorService {
+export function openService(cluster: Cluster, log: Log, onListening: (url: string) => void): OperatorService {
   const openMetrics = () => {
     const source = new ClusterSource(titleOf(cluster), cluster)
     return () => ({ title: source.title, ...source.sample() })
   }
   const connections = takeConnections({ cluster, openMetrics, log }, { host: '', port: 0 }, operatorTable())
-  const page = new Page(cluster, log)
+  const page = new Page(cluster, log, onListening)
   return {
     serve: (socket) => {
       connections.take(socket)
@@ -53,6 +53,7 @@ class Page {
   constructor(
     private readonly cluster: Cluster,
     private readonly log: Log,
+    private readonly onListening: (url: string) => void,
   ) {}
 
   show(port: number): void {
@@ -72,7 +73,9 @@ class Page {
       const monitor = await startMonitor({ source, host: '127.0.0.1', port, log })
       this.monitor = monitor
       if (this.isClosed) return void monitor.close()
-      log('info', `the dashboard is at http://127.0.0.1:${monitor.port}/`)
+      const url = `http://127.0.0.1:${monitor.port}/`
+      log('info', `the dashboard is at ${url}`)
+      this.onListening(url)
     } catch (error) {
       const { code, message } = error as RingspunError
       const isTaken = code === 'address-in-use'

@@ -14,8 +14,8 @@ export interface SharedClusterOptions extends ClusterOptions {
    *
    * `lingerMs` is how long the holder keeps running, at least, after this process has left, in milliseconds,
    * up to one day (default 60,000). `memory: 'socket'` makes this process use messages instead of shared
-   * memory. `http` is the port of the dashboard and metrics on 127.0.0.1; with 0, a free port is chosen and
-   * logged.
+   * memory. `http` is the port of the dashboard and metrics on 127.0.0.1; with 0, the holder picks a free
+   * port, which the log and `status` report.
    */
   readonly shared:
     | boolean

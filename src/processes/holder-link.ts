@@ -13,8 +13,10 @@ import type { Millis } from '../base/units.js'
 import { version } from '../base/version.js'
 import type { ClusterSettings } from '../client/arguments/options.js'
 import type { Attachment } from '../client/attach/attachment.js'
+import type { DashboardOpened } from '../client/attach/handle.js'
 import type { ReopenedCache } from '../client/cache/cache.js'
 import { lastOptionsOf } from '../client/cluster/last-options.js'
+import { writeError } from '../client/cluster/standard-error.js'
 import { finishCalls } from '../client/requests/finish-calls.js'
 import { now, setImmediate, threadClock } from '../runtime/threads/clock.js'
 
@@ -105,7 +107,8 @@ export class HolderLink implements HandleOwner {
   addHandle(opening: Opening): SharedCluster {
     // The user of a command has not chosen its options.
     const passed = opening.mayHold ? commonOf(opening.given) : {}
-    const handle = new SharedCluster(this, this.attachment as Attachment, passed)
+    const hasDefaultConflicts = opening.mayHold && passed.conflicts === undefined
+    const handle = new SharedCluster(this, this.attachment as Attachment, passed, hasDefaultConflicts)
     this.handles.set(handle, opening)
     this.opening = opening
     this.mark?.publish(this.ownOptions())
@@ -157,6 +160,7 @@ export class HolderLink implements HandleOwner {
     let holder: number | undefined
     const attached = await attachToHolder(this.target(), {
       takeOver: () => void this.takeOver(holder ?? holderPid(folder)),
+      dashboardOpened: (message) => this.logDashboard(message),
       portRouter: noPortRouter,
       folder,
       activity: this.activity,
@@ -174,6 +178,15 @@ export class HolderLink implements HandleOwner {
     })
     holder = holderPid(folder)
     return attached
+  }
+
+  /** With `http: 0`, the user cannot know the port, so even the default log prints this `info` line. */
+  private logDashboard({ url, isLogged }: DashboardOpened): void {
+    const { http, given } = this.opening
+    if (http !== 0) return
+    const text = `the dashboard is at ${url}`
+    if (given.log === undefined) writeError(`ringspun info: ${text}`)
+    else if (!isLogged) given.log('info', text)
   }
 
   /** Returns the options of this thread's handles, of which the newest wins, or null for a command. */

@@ -151,12 +151,19 @@ export class HolderListener {
   open(cluster: LocalCluster, log: (level: LogLevel, text: string) => void): void {
     this.cluster = cluster
     this.recordOptions()
-    this.operator = new Operator(cluster, log)
+    this.operator = new Operator(cluster, log, (url) => this.announceDashboard(cluster, url))
     for (const socket of this.operators.splice(0)) this.operator.serve(socket)
     if (this.http !== undefined) this.operator.showPage(this.http)
     for (const [port, route] of this.ports) cluster.attachProcess(port, route)
     this.succession?.start()
     this.flushLog()
+  }
+
+  private announceDashboard(cluster: LocalCluster, url: string): void {
+    cluster.dashboard = url
+    // Only a holder process has a successor, and only it forwards its log, to the first process.
+    const [logged] = this.succession === undefined ? [] : this.ports.keys()
+    for (const port of this.ports.keys()) sendDashboard(port, url, port === logged)
   }
 
   /** Records the options for the next holder, and returns a report on their changes. */
@@ -268,6 +275,7 @@ export class HolderListener {
       this.operator?.showPage(http)
     }
     this.cluster?.attachProcess(port, route)
+    if (this.cluster?.dashboard !== undefined) sendDashboard(port, this.cluster.dashboard, false)
     this.flushLog()
   }
 
@@ -286,6 +294,10 @@ export class HolderListener {
     if (first === undefined || this.cluster === undefined) return
     for (const line of this.pendingLog.splice(0)) first.postMessage({ type: 'log', ...line })
   }
+}
+
+function sendDashboard(port: SocketPort, url: string, isLogged: boolean): void {
+  port.postMessage({ type: 'dashboard', url, isLogged } satisfies ToAttached)
 }
 
 /** Writes the process ID, for users and for error messages. If the disk is full, the file stays empty. */

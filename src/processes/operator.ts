@@ -24,7 +24,7 @@ export interface OperatorService {
 
 /** The exports of the operator bundle. */
 export interface OperatorProgram {
-  openService(cluster: Cluster, log: Log): OperatorService
+  openService(cluster: Cluster, log: Log, onListening: (url: string) => void): OperatorService
 }
 
 export class Operator {
@@ -33,6 +33,8 @@ export class Operator {
   constructor(
     private readonly cluster: Cluster,
     private readonly log: Log,
+    /** Called with the dashboard's URL once it accepts connections. */
+    private readonly onListening: (url: string) => void,
   ) {}
 
   serve(socket: Socket): void {
@@ -56,7 +58,7 @@ export class Operator {
     if (this.service !== undefined) return this.service
     const load = createRequire(import.meta.url)
     const program = load(fileURLToPath(findProgram(operatorProgram))) as OperatorProgram
-    this.service = program.openService(this.cluster, this.log)
+    this.service = program.openService(this.cluster, this.log, this.onListening)
     return this.service
   }
 

@@ -48,8 +48,9 @@ export class SharedCluster extends AttachedCluster {
     private readonly owner: HandleOwner,
     attachment: Attachment,
     private readonly passed: CommonOptions,
+    hasDefaultConflicts: boolean,
   ) {
-    super(attachment, () => owner.optionsForThread())
+    super(attachment, () => owner.optionsForThread(), hasDefaultConflicts)
     this.leftovers = new LeftoverOptions(() => this.catalog)
     this.use(attachment)
   }

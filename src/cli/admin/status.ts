@@ -127,6 +127,7 @@ function render(first: ClusterStatus, second: ClusterStatus): string[] {
   const head = [
     `cluster ${id}  ringspun ${second.version}  up ${duration(second.uptimeMs)}`,
     `bucket defaults n=${n} r=${r} w=${w} dw=${dw} durability=${durability}  ${partitions} partitions, ring epoch ${epoch}`,
+    ...(second.dashboard === undefined ? [] : [`the dashboard is at ${second.dashboard}`]),
     ...(home === undefined ? [] : homeLines(home)),
     ...overloadLines(first, second),
     ...(lost > 0 ? [`keys may be lost in ${lost} of the partitions: see ringspun accept-loss --help`] : []),

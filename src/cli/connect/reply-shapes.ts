@@ -73,6 +73,7 @@ const shapes: Readonly<Record<string, Check>> = {
     version: string,
     durability: string,
     nodes: list(node),
+    dashboard: optional(string),
     home: optional(
       record('owedKeys oldestOwedMs behindMs clockSkewMs', {
         lastError: optional(string),

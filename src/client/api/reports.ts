@@ -164,6 +164,8 @@ export interface ClusterStatus {
    */
   readonly partitionsToDelete: number
   readonly nodes: readonly NodeStatus[]
+  /** The dashboard's URL. Present once the holder listens on the port that `shared.http` asked for. */
+  readonly dashboard?: string
   /** The replication status. Present only if the cluster has a home. */
   readonly home?: HomeStatus
   /** The last thousand decisions, oldest first. Present only if the `verbose` option was set. */

@@ -220,6 +220,8 @@ export interface ClusterSettings {
   readonly timeout: Millis
   /** True if the application has passed no `timeout`. A holder of an earlier release omits it. */
   readonly isTimeoutElastic?: boolean
+  /** True if the application has passed no `conflicts`. A holder of an earlier release omits it. */
+  readonly hasDefaultConflicts?: boolean
   /** Undefined without a home. `module` exports the home's settings, unless they were passed directly. */
   readonly home: { readonly module: string | undefined } | undefined
   readonly log: NonNullable<ClusterOptions['log']>
@@ -279,6 +281,7 @@ export function checkClusterOptions(options: ClusterOptions): ClusterSettings {
     routing: options.routing ?? 'client',
     timeout: options.timeout ?? timeoutMsDefault,
     isTimeoutElastic: options.timeout === undefined,
+    hasDefaultConflicts: options.conflicts === undefined,
     home: homeOf(options),
     log: options.log ?? logToStandardError,
     defaults: checkProperties({}, base, nodes, diskless),

@@ -12,6 +12,7 @@ import type { ClusterStatus, StatusOptions } from '../api/reports.js'
 import { checkBucketOptions, logToStandardError } from '../arguments/options.js'
 import type { Buckets } from '../catalog/buckets.js'
 import type { Given } from '../catalog/given-properties.js'
+import { UsageWarnings } from '../catalog/usage-warnings.js'
 import type { ClientThread } from '../cluster/client-thread.js'
 import { ClusterBase } from '../cluster/cluster-base.js'
 import type { ClusterCore } from '../cluster/core.js'
@@ -26,13 +27,16 @@ export class AttachedCluster extends ClusterBase implements AnyCluster {
   declare readonly faults: never
   declare readonly handle: never
   readonly core: ClusterCore
+  protected readonly warnings: UsageWarnings
 
   /** `backupSource` tells a backup thread how to reach the same cluster. */
   constructor(
     protected attachment: Attachment,
     backupSource: () => BackupSource,
+    hasDefaultConflicts = attachment.settings.hasDefaultConflicts === true,
   ) {
     super()
+    this.warnings = new UsageWarnings(() => this.catalog, hasDefaultConflicts)
     const { current, activity } = attachment.client.core
     this.core = { current, activity, atClose: (end) => this.atClose(end) }
     this.admin = new ForwardingAdmin({ core: this.core, attachment: () => this.attachment, backupSource })
@@ -71,10 +75,10 @@ export class AttachedCluster extends ClusterBase implements AnyCluster {
   }
 
   status(options?: StatusOptions): ClusterStatus {
-    const { ring, settings, welcome } = this.attachment
+    const { ring, settings, welcome, dashboard } = this.attachment
     const { id, openedAt } = welcome
     const lagMs = welcome.relay === undefined ? 0 : 2 * countersEveryMs
-    return statusOf(this.client, { ring, settings, id, openedAt, lagMs }, options)
+    return statusOf(this.client, { ring, settings, id, openedAt, lagMs, dashboard }, options)
   }
 
   close(): Promise<void> {

@@ -35,6 +35,7 @@ import type {
   AttachPort,
   BucketChange,
   BucketState,
+  DashboardOpened,
   FromAttached,
   OwnerRequest,
   ToAttached,
@@ -82,6 +83,7 @@ export interface AttachmentOptions {
   readonly closed: (attachment: Attachment) => void
   /** Called when the holder process asks to be replaced. */
   readonly takeOver?: () => void
+  readonly dashboardOpened?: (message: DashboardOpened) => void
 }
 
 export class Attachment {
@@ -92,6 +94,8 @@ export class Attachment {
   private readonly follower: BucketFollower
   private readonly published: PublishedRequests | undefined
   readonly client: ClientThread
+  /** The dashboard's URL, once the holder has reported it. */
+  dashboard: string | undefined
   private readonly shared: SharedState
   private readonly relay: ClientRelay | undefined
   private readonly changeFile: ChangeFileReader<BucketChange | RelayToClient> | undefined
@@ -499,7 +503,10 @@ export function attachOver(port: AttachPort, options: AttachmentOptions): Promis
         attachment.acknowledgeClosing()
         options.closing(attachment, message.lost)
       } else if (message.type === 'take-over') options.takeOver?.()
-      else if (attachment !== undefined) attachment.receive(message)
+      else if (message.type === 'dashboard' && attachment !== undefined) {
+        attachment.dashboard = message.url
+        options.dashboardOpened?.(message)
+      } else if (attachment !== undefined) attachment.receive(message)
       else if (message.type === 'welcome') {
         try {
           attachment = new Attachment(port, message, options)

@@ -141,6 +141,13 @@ export type BucketChange = (BucketState | { readonly type: 'bucket'; readonly bu
   readonly logEnd?: number
 }
 
+/** The holder serves the dashboard. `isLogged` is true if this process also gets the holder's log line. */
+export interface DashboardOpened {
+  readonly type: 'dashboard'
+  readonly url: string
+  readonly isLogged: boolean
+}
+
 /** Messages from the owning thread to an attached thread. */
 export type ToAttached =
   | Welcome
@@ -169,6 +176,7 @@ export type ToAttached =
   | { readonly type: 'take-over' }
   /** A log line from the owning thread, for an attached process. */
   | { readonly type: 'log'; readonly level: LogLevel; readonly text: string }
+  | DashboardOpened
   | RelayToClient
 
 /** Messages from an attached thread to the owning thread. */

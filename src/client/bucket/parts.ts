@@ -3,6 +3,7 @@
 import type { Key } from '../../base/units.js'
 import type { Put } from '../../core/protocol/write.js'
 import type { BucketProperties, KeyInput, WriteOptions, WriteResult } from '../api/api.js'
+import type { UsageWarnings } from '../catalog/usage-warnings.js'
 import type { ClusterCore } from '../cluster/core.js'
 import type { WriteReader } from '../requests/requests.js'
 import type { BucketIdentity } from './bucket-identity.js'
@@ -17,6 +18,7 @@ export interface OpenBucket<T> extends ResultSource<T> {
   readonly codec: 'auto' | 'bytes'
   readonly internalKeys: BucketKeys
   readonly identity: BucketIdentity
+  readonly warnings: UsageWarnings | undefined
   sourceOf(key: Key): ResultSource<T>
 }
 

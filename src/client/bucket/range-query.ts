@@ -20,6 +20,7 @@ import {
   integer,
   onUse,
 } from '../arguments/option-checks.js'
+import type { UsageWarnings } from '../catalog/usage-warnings.js'
 import type { Scanned } from './listing.js'
 import { pageShape, prefixShape } from './scan.js'
 
@@ -39,6 +40,7 @@ const cursorForm = /^r\.([\w-]+)$/
 export interface Indexed extends Scanned {
   /** The indexes that this program declared. The properties hold the latest declaration of any program. */
   readonly declared: Indexes
+  readonly warnings: UsageWarnings | undefined
 }
 
 /** One bound on a field of an index. */
@@ -91,7 +93,7 @@ export function pageQuery(bucket: Indexed, options: RangeOptions<keyof KeyTypes>
   return cursor === undefined || cursor === null ? query : { ...query, ...boundsAfterCursor(query, cursor) }
 }
 
-export function queryOf({ name, properties, declared }: Indexed, options: RangeBounds): Query {
+export function queryOf({ name, properties, declared, warnings }: Indexed, options: RangeBounds): Query {
   const indexes: Indexes = { ...properties.indexes, ...declared }
   const { index, equals = [] } = options
   const names = index === undefined ? [] : Object.hasOwn(indexes, index) ? indexes[index] : undefined
@@ -100,6 +102,7 @@ export function queryOf({ name, properties, declared }: Indexed, options: RangeB
     const remedy = known === '' ? 'declare it with the option indexes' : `its indexes are ${known}`
     throw invalid('index', `bucket ${name} has no index ${describe(index)}: ${remedy}`)
   }
+  if (index !== undefined && !Object.hasOwn(declared, index)) warnings?.indexUsed(name, index, names)
   if (!Array.isArray(equals) || equals.length > names.length) {
     const most = index === undefined ? 'needs an index' : `must be a list of up to ${names.length} values`
     throw invalid('equals', `equals ${most}, got ${describe(equals)}`)

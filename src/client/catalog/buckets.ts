@@ -22,6 +22,7 @@ import { type ClusterSettings, checkQuorum } from '../arguments/options.js'
 import { BucketGenerations, type GenerationPorts } from './bucket-generations.js'
 import { checkMemories, nodeLimits, totalMemory } from './bucket-memory.js'
 import type { CatalogFiles, CatalogReader, CatalogWrite, Coverage } from './buckets-file.js'
+import { changeWarnings } from './change-warnings.js'
 import {
   checkExact,
   checkHome,
@@ -376,7 +377,8 @@ export class Buckets {
     const { wanted, given, effective, startsOver } = plan
     // A bucket that only has the defaults may hold volatile objects without being in the catalog.
     const unknown: Given = effective.exact ? {} : { durability: this.settings.defaults.durability }
-    const { conflicts: mode, durability } = this.find(name) ?? unknown
+    const before = this.find(name) ?? unknown
+    const { durability } = before
     if (this.owner && this.has(name) && !startsOver)
       yield* this.owner.prepare(name, this.get(name), effective)
     if (this.isListed(name, this.given.get(name)) || this.isListed(name, given))
@@ -388,10 +390,8 @@ export class Buckets {
       else this.promoted.delete(name)
       this.owner?.promotedChanged()
     }
-    if (this.owner && !startsOver && mode !== undefined && mode !== effective.conflicts) {
-      const change = `from '${mode}' to '${effective.conflicts}'`
-      this.settings.log('warn', `bucket ${name} changes conflicts ${change}; existing values are kept`)
-    }
+    if (this.owner && !startsOver)
+      for (const warning of changeWarnings(name, before, effective)) this.settings.log('warn', warning)
     this.reopened.delete(name)
     this.owner?.changed(name, wanted)
     return this.get(name)

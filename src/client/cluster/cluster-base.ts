@@ -19,6 +19,7 @@ import type { Buckets } from '../catalog/buckets.js'
 import type { Given } from '../catalog/given-properties.js'
 import { locksBucket } from '../catalog/internal-buckets.js'
 import type { LeftoverOptions } from '../catalog/leftover-options.js'
+import type { UsageWarnings } from '../catalog/usage-warnings.js'
 import { untilReady } from '../home/catching-up.js'
 import type { HeldLock, LockOptions } from '../lock/api.js'
 import { Locks } from '../lock/lock.js'
@@ -38,6 +39,7 @@ export abstract class ClusterBase implements AttachedCluster {
   abstract readonly ring: Ring
   protected abstract readonly catalog: Buckets
   protected abstract readonly client: ClientThread
+  protected abstract readonly warnings: UsageWarnings
   /** Undefined in attached threads, which often leave the options to the thread that opened the cluster. */
   protected leftovers: LeftoverOptions | undefined
   private locks: Locks | undefined;
@@ -49,16 +51,17 @@ export abstract class ClusterBase implements AttachedCluster {
 
   bucket<T = unknown>(name: string, options: BucketOptions<T> = {}): Bucket<T> {
     checkBucketName(name)
-    const bucket = this.storedBucket(name, options)
+    const bucket = this.storedBucket(name, options, this.warnings)
+    this.warnings.noteOptions(name, { merge: options.merge, indexes: options.indexes && bucket.declared })
     this.leftovers?.noteOptions(name, options)
     noteBucketScope(this.core, name, options)
     return bucket
   }
 
   /** Opens a bucket by its stored name, which may be a reserved name. */
-  storedBucket<T>(name: string, options: BucketOptions<T>): ClusterBucket<T> {
+  storedBucket<T>(name: string, options: BucketOptions<T>, warnings?: UsageWarnings): ClusterBucket<T> {
     this.useBucket(name, checkBucketOptions(options))
-    return new ClusterBucket<T>(this.core, name, options)
+    return new ClusterBucket<T>(this.core, name, options, warnings)
   }
 
   /** Applies a bucket's properties, which take effect in this thread immediately. */
@@ -123,7 +126,9 @@ export abstract class ClusterBase implements AttachedCluster {
     const change = async () => {
       checkBucketName(name)
       const before = this.inspectBucket(name)
-      return awaitPromotion(this.admin, name, before, await this.changeBucket(name, properties))
+      const after = await this.changeBucket(name, properties)
+      this.warnings.noteOptions(name, { indexes: properties.indexes && after.indexes })
+      return awaitPromotion(this.admin, name, before, after)
     }
     return pace.follow(change())
   }

@@ -24,6 +24,7 @@ export interface StatusSource {
   readonly settings: ClusterSettings
   readonly id: string
   readonly openedAt: Millis
+  readonly dashboard: string | undefined
   /** How old the heartbeats of responsive nodes may be, in a process that has only a copy of them. */
   readonly lagMs?: Millis
 }
@@ -31,7 +32,7 @@ export interface StatusSource {
 /** Returns the status as this thread sees it. Only the requests of `client` count as in flight. */
 export function statusOf(
   client: ClientThread,
-  { ring, settings, id, openedAt, lagMs = 0 }: StatusSource,
+  { ring, settings, id, openedAt, dashboard, lagMs = 0 }: StatusSource,
   options: StatusOptions = noOptions,
 ): ClusterStatus {
   checkOptions(options, { verbose: onUse }, 'status')
@@ -59,6 +60,7 @@ export function statusOf(
       0,
     ),
     nodes: nodeStatuses(client, ring, n, now() - lagMs),
+    ...(dashboard !== undefined && { dashboard }),
     ...(home !== undefined && { home: home.status() }),
     ...(checkFlag('verbose', options.verbose) && { decisions: client.decisions.after() }),
   }

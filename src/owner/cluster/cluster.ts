@@ -15,6 +15,7 @@ import { CatalogFiles } from '../../client/catalog/buckets-file.js'
 import { copyBucket } from '../../client/catalog/copy-bucket.js'
 import type { Given } from '../../client/catalog/given-properties.js'
 import { LeftoverOptions } from '../../client/catalog/leftover-options.js'
+import { UsageWarnings } from '../../client/catalog/usage-warnings.js'
 import { ClientThread } from '../../client/cluster/client-thread.js'
 import { ClusterBase } from '../../client/cluster/cluster-base.js'
 import type { ClusterCore } from '../../client/cluster/core.js'
@@ -71,7 +72,10 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   readonly faults: Faults
   readonly admin: LocalAdmin
   readonly core: ClusterCore
+  /** The dashboard's URL, once it is served for a process that passed `shared.http`. */
+  dashboard: string | undefined
   protected readonly catalog: Buckets
+  protected readonly warnings: UsageWarnings
   protected readonly client: ClientThread
   private readonly local: LocalCatalog
   private readonly nodes: LocalNodes
@@ -102,6 +106,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     super()
     this.options = publicOptions(settings, stored.ring)
     this.catalog = this.openCatalog()
+    this.warnings = new UsageWarnings(() => this.catalog, settings.hasDefaultConflicts === true)
     this.local = new LocalCatalog(
       this.catalog,
       (request) => this.client.deliver(request),
@@ -358,8 +363,8 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
   }
 
   status(options?: StatusOptions): ClusterStatus {
-    const { settings, ring, id, openedAt } = this
-    return statusOf(this.client, { settings, ring, id, openedAt }, options)
+    const { settings, ring, id, openedAt, dashboard } = this
+    return statusOf(this.client, { settings, ring, id, openedAt, dashboard }, options)
   }
 
   handle(): ClusterHandle {

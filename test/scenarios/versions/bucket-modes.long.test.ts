@@ -111,7 +111,8 @@ test('a change of mode is logged with the bucket and both modes', async () => {
     await cluster.setBucket('users', { conflicts: 'siblings' })
   })
   expect(said).toEqual([
-    "bucket visits changes conflicts from 'siblings' to 'last-write-wins'; existing values are kept",
+    expect.stringContaining('added a sibling in bucket visits'),
+    "bucket visits changes conflicts from 'siblings' to 'last-write-wins'; reads now return only a key's latest sibling, and its next write drops the older ones",
     "bucket users changes conflicts from 'last-write-wins' to 'siblings'; existing values are kept",
   ])
 })

@@ -1,0 +1,67 @@
+// The log of each process that shares a cluster gets the lines that concern that process.
+
+import { execFile } from 'node:child_process'
+import { promisify } from 'node:util'
+import { expect, onTestFinished, test } from 'vitest'
+import { sendCommand } from '../../dist/cli/connect/send-command.js'
+import { Cluster, type SharedClusterOptions } from '../../dist/index.js'
+import { options, sharedDirectory } from './members.js'
+
+const common = { ...options, threads: 0, timeout: 60_000 }
+const shared = { lingerMs: 0 }
+
+async function open(given: SharedClusterOptions) {
+  const lines: string[] = []
+  const cluster = await Cluster.open({ ...common, ...given, log: (_level, text) => lines.push(text) })
+  onTestFinished(() => cluster.close())
+  return { cluster, linesWith: (part: string) => lines.filter((line) => line.includes(part)) }
+}
+
+test('a process is warned of an index that another has redefined, and of siblings that it did not choose', async () => {
+  const dir = sharedDirectory()
+  const old = await open({ dir, shared, conflicts: 'siblings' })
+  // Other sharing options give this handle its own attachment, like another process.
+  const { cluster, linesWith } = await open({ dir, shared: { ...shared, memory: 'socket' } })
+  const declaring = cluster.bucket('orders', { conflicts: 'last-write-wins', indexes: { byRank: ['day'] } })
+  await declaring.put('o-1', { day: 1, total: 5 })
+  await old.cluster.setBucket('orders', { indexes: { byRank: ['total'] } })
+  await expect.poll(() => old.linesWith('changes the index byRank')).toHaveLength(1)
+  const late = { index: 'byRank', from: 3 }
+  expect(await declaring.count(late)).toBe(0)
+  expect(linesWith('byRank')).toEqual([])
+  for (let times = 0; times < 2; times++) expect(await cluster.bucket('orders').count(late)).toBe(1)
+  expect(linesWith('byRank')).toEqual([expect.stringMatching(/on \["total"], but .* on \["day"]/)])
+
+  for (const each of [old.cluster, old.cluster, cluster]) await each.bucket('notes').put('key', 'value')
+  expect(old.linesWith('added a sibling')).toEqual([])
+  expect(linesWith('added a sibling')).toHaveLength(1)
+})
+
+test('with http: 0, the log of each process and the status give the address of the dashboard', async () => {
+  const dir = sharedDirectory()
+  const given = { dir, shared: { ...shared, http: 0 } }
+  const first = await open(given)
+  await expect.poll(() => first.cluster.status().dashboard).toMatch(/^http:\/\/127\.0\.0\.1:\d+\/$/)
+  const { dashboard } = first.cluster.status()
+  const line = `the dashboard is at ${dashboard}`
+  expect((await fetch(`${dashboard}metrics`)).status).toBe(200)
+  expect(await sendCommand({ dir, host: '', port: 0, password: '' }, ['RS.STATUS'])).toMatchObject({
+    dashboard,
+  })
+
+  const second = await open({ dir, shared: { ...given.shared, memory: 'socket' } })
+  await expect.poll(() => second.linesWith('dashboard')).toEqual([line])
+  const withDefaultLog = `
+    import { setTimeout } from 'node:timers/promises'
+    import { Cluster } from '${new URL('../../dist/index.js', import.meta.url)}'
+    const cluster = await Cluster.open(${JSON.stringify({ ...common, ...given })})
+    while (cluster.status().dashboard === undefined) await setTimeout(10)
+    await cluster.close()`
+  const { stderr } = await promisify(execFile)(process.execPath, [
+    '--input-type=module',
+    '-e',
+    withDefaultLog,
+  ])
+  expect(stderr).toContain(`ringspun info: ${line}\n`)
+  expect(first.linesWith('dashboard')).toEqual([line])
+})
