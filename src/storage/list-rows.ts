@@ -123,6 +123,10 @@ export function headerWrite(header: ListHeader): Write {
   return { row: headerRow(id), value: sealed(writer) }
 }
 
+export function headerDeletion(id: number): Write {
+  return { row: headerRow(id), value: undefined }
+}
+
 /** Throws `Malformed` if the row is not an intact header. */
 export function decodeHeader({ row, value }: Row): ListHeader {
   const text = Buffer.from(unsealed(value)).toString()

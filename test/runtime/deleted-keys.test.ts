@@ -2,8 +2,18 @@
 
 import { expect, test } from 'vitest'
 import { keyEntry } from '../../dist/core/indexing/terms.js'
-import { decodeHeader, entryWrite, headerWrite, listRow, ownerWrite } from '../../dist/storage/list-rows.js'
+import type { World } from '../../dist/lab/sim/world.js'
+import {
+  decodeHeader,
+  entryWrite,
+  hasOutdatedKeyLists,
+  headerWrite,
+  listRow,
+  ownerRow,
+  ownerWrite,
+} from '../../dist/storage/list-rows.js'
 import { decodeMeta, metaRow } from '../../dist/storage/meta.js'
+import type { Write } from '../../dist/storage/store.js'
 import { recordsBucket, snapshotsBucket } from '../../dist/transactions/ports.js'
 import { mustPut, nodeOf, startWorld, untilFlushed } from '../lab/sim/helpers.js'
 import { byPlace, expectRight, keys } from '../scenarios/ranges/helpers.js'
@@ -26,23 +36,64 @@ test('a deleted key leaves the key list of a bucket with siblings', () => {
   expect(lists().map(({ sorted }) => sorted.count)).toEqual([1])
 })
 
-test('a start drops the key lists of an earlier release, and keeps its indexes and the lists of transactions', () => {
-  const { world, lists } = withDeletedKey()
-  keys(world, byPlace)
-  for (const prefix of transactionPrefixes) keys(world, { prefix, r: 3 })
+/** Stops the nodes, and gives node 1 the rows of a release whose key lists included deleted keys. */
+function downgrade(world: World, writes: readonly Write[] = []): void {
   untilFlushed(world)
   world.crash('process')
   const { disk } = nodeOf(world, 1)
   const meta = disk.rowsWithin('m', 'n').find(({ row }) => row === metaRow)
   const { incarnation } = decodeMeta(meta?.value as Uint8Array)
   const tombstone = entryWrite(listRow(1), keyEntry('deleted', 0), 0)
-  disk.commit([tombstone, ownerWrite(incarnation, incarnation, false)], 'disk', () => {})
+  disk.commit([tombstone, ownerWrite(incarnation, incarnation, false), ...writes], 'disk', () => {})
   world.pass(100)
+}
+
+test('a start replaces the key lists of an earlier release, and keeps its indexes and the lists of transactions', () => {
+  const { world, lists } = withDeletedKey()
+  keys(world, byPlace)
+  for (const prefix of transactionPrefixes) keys(world, { prefix, r: 3 })
+  downgrade(world)
   world.start()
-  expect(lists().map(({ fields }) => fields)).toEqual([byPlace.fields, [], []])
-  expect(lists().slice(1)).toMatchObject(transactionPrefixes.map((prefix) => ({ prefix, isReady: true })))
+  expect(lists()).toMatchObject([
+    { id: 2, fields: byPlace.fields, isReady: true },
+    { id: 5, fields: [] },
+    ...transactionPrefixes.map((prefix, at) => ({ id: 3 + at, prefix, fields: [], isReady: true })),
+  ])
   expect(keys(world)).toEqual(['kept'])
   expectRight(world)
+})
+
+test.each(['the first start', 'a start that crashed while it replaced the list'])(
+  'the key list of an earlier release is rebuilt without a range after %s',
+  (start) => {
+    const { world, lists } = withDeletedKey()
+    downgrade(world)
+    const node = nodeOf(world, 1)
+    if (start !== 'the first start') {
+      world.spawn(1)
+      expect(world.runUntil(() => node.disk.peek(`${listRow(1)}\0`) === undefined)).toBe(true)
+      world.crash('process')
+      expect(hasOutdatedKeyLists(node.disk.peek(ownerRow) as Uint8Array)).toBe(true)
+    }
+    world.start()
+    world.pass(1_000)
+    expect(lists()).toMatchObject([{ fields: [], isReady: true, isAutomatic: false }])
+    // The owner row, the header and one entry.
+    expect(node.disk.rowsWithin('x', 'y')).toHaveLength(3)
+    expectRight(world)
+  },
+)
+
+test('the automatic key list of an earlier release is not rebuilt', () => {
+  const { world, lists } = withDeletedKey()
+  downgrade(
+    world,
+    lists().map((list) => headerWrite({ ...list, unusedSince: world.wall() })),
+  )
+  world.start()
+  world.pass(1_000)
+  expect(lists()).toEqual([])
+  expect(nodeOf(world, 1).disk.rowsWithin('x', 'y')).toEqual([])
 })
 
 test('an earlier release can read the owner row, so a rollback keeps the indexes', () => {

@@ -16,6 +16,8 @@ import {
   decodeHeader,
   dependsOnRevision,
   hasOutdatedKeyLists,
+  headerDeletion,
+  headerWrite,
   isHeaderRow,
   isOwner,
   listIdOfRow,
@@ -47,6 +49,18 @@ export interface IndexSources {
 /** Receives undefined if the indexes cannot be trusted. */
 type Found = (indexes: readonly Index[] | undefined) => void
 
+interface StoredLists {
+  /** In the order of their numbers. */
+  readonly indexes: Index[]
+  /** The numbers of the indexes that are outdated, or whose deletion was interrupted. */
+  readonly dropped: number[]
+  /** The highest number that has any row. */
+  readonly lastId: number
+}
+
+/** Receives undefined if the store could not be read or written. */
+type ListsFound = (lists: StoredLists | undefined) => void
+
 /** `indexes` is undefined for a node without a disk. An error means that the store rejected a write. */
 export function restoreIndexes(
   sources: IndexSources,
@@ -69,15 +83,20 @@ export function restoreIndexes(
     if (hasLostData || !isMaintained(first, meta)) return found(undefined)
     store.walk(unsoundBounds.after, unsoundBounds.before, 1, (failure, marks) => {
       if (failure !== undefined || marks.length > 0) found(undefined)
-      else
-        readHeaders(
-          { ...sources, dropsKeyLists: hasOutdatedKeyLists((first as Row).value) },
-          0,
-          [],
-          [],
-          found,
-        )
+      else restoreMaintained(sources, hasOutdatedKeyLists((first as Row).value), found)
     })
+  })
+}
+
+function restoreMaintained(sources: IndexSources, areKeyListsOutdated: boolean, done: Found): void {
+  const restore = (lists: StoredLists | undefined) => {
+    const last = lists?.indexes.at(-1)
+    if (lists === undefined || last === undefined) return done(undefined)
+    resumeDeletions(sources, lists.dropped, last.id, () => restoreChanges(sources, lists.indexes, done))
+  }
+  readHeaders(sources, { indexes: [], dropped: [], lastId: 0 }, (lists) => {
+    if (lists !== undefined && areKeyListsOutdated) replaceKeyLists(sources, lists, restore)
+    else restore(lists)
   })
 }
 
@@ -90,34 +109,46 @@ function isMaintained(first: Row | undefined, meta: Meta | undefined): boolean {
   }
 }
 
-/** `dropped` collects the numbers of the indexes that are outdated, or whose deletion was interrupted. */
-function readHeaders(
-  sources: IndexSources & { readonly dropsKeyLists: boolean },
-  lastId: number,
-  indexes: Index[],
-  dropped: number[],
-  done: Found,
-): void {
-  const { after, before } = listsAfter(lastId)
+/** Adds the lists whose numbers are above `lists.lastId`. */
+function readHeaders(sources: IndexSources, lists: StoredLists, done: ListsFound): void {
+  const { after, before } = listsAfter(lists.lastId)
   sources.store.walk(after, before, 1, (error, [row]) => {
-    if (error !== undefined || (row === undefined && indexes.length === 0)) return done(undefined)
-    if (row === undefined)
-      return resumeDeletions(sources, dropped, (indexes.at(-1) as Index).id, () =>
-        restoreChanges(sources, indexes, done),
-      )
-    const id = listIdOfRow(row.row)
-    if (!isHeaderRow(row.row)) return readHeaders(sources, id, indexes, [...dropped, id], done)
+    if (error !== undefined) return done(undefined)
+    if (row === undefined) return done(lists)
+    const lastId = listIdOfRow(row.row)
     try {
-      const index = new Index(decodeHeader(row), true)
-      index.isReady = index.built === sources.ring.partitions
-      if (sources.dropsKeyLists && dependsOnRevision(index)) dropped.push(id)
-      else indexes.push(index)
+      if (isHeaderRow(row.row)) {
+        const index = new Index(decodeHeader(row), true)
+        index.isReady = index.built === sources.ring.partitions
+        lists.indexes.push(index)
+      } else lists.dropped.push(lastId)
     } catch (failure) {
       onlyMalformed(failure)
       return done(undefined)
     }
-    readHeaders(sources, id, indexes, dropped, done)
+    readHeaders(sources, { ...lists, lastId }, done)
   })
+}
+
+/**
+ * Drops the key lists of an earlier release. Each list that a range has used gets an unbuilt successor, which
+ * the node builds in the background. One commit exchanges the headers, so a crash forgets no list.
+ */
+function replaceKeyLists({ store, full }: IndexSources, lists: StoredLists, done: ListsFound): void {
+  const outdated = lists.indexes.filter(dependsOnRevision)
+  // On a full disk, the old headers stay, and a later start replaces them.
+  const used = full === undefined ? outdated.filter(({ isAutomatic }) => !isAutomatic) : []
+  const successors = used.map(
+    ({ prefix, fields }, at) => new Index({ id: lists.lastId + 1 + at, prefix, fields, built: 0 }, true),
+  )
+  const replaced = {
+    indexes: [...lists.indexes.filter((index) => !dependsOnRevision(index)), ...successors],
+    dropped: [...lists.dropped, ...outdated.map(({ id }) => id)],
+    lastId: lists.lastId + successors.length,
+  }
+  if (successors.length === 0) return done(replaced)
+  const writes = [...outdated.map(({ id }) => headerDeletion(id)), ...successors.map(headerWrite)]
+  store.commit(writes, 'os', (error) => done(error === undefined ? replaced : undefined))
 }
 
 /**
