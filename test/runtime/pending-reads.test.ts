@@ -1,8 +1,17 @@
-// A read of the store that is slower than the deletion of its row.
+// Rows that requests read from the store.
 
 import { expect, test } from 'vitest'
+import { simBucket } from '../../dist/lab/sim/client.js'
 import { evictFlushed, wrongFlushedObject } from '../../dist/lab/sim/flushed-objects.js'
-import { answerOf, mustPut, nodeOf, partitionOfKey, startWorld, untilFlushed } from '../lab/sim/helpers.js'
+import {
+  answerOf,
+  mustPut,
+  nodeOf,
+  partitionOfKey,
+  startWorld,
+  untilFlushed,
+  values,
+} from '../lab/sim/helpers.js'
 
 test('a row that is deleted while it is being read does not return to memory', () => {
   let readMs = 0
@@ -30,4 +39,22 @@ test('a row that is deleted while it is being read does not return to memory', (
   world.wake(node)
   expect(answerOf(world, read)).toMatchObject({ type: 'get-answered', object: undefined })
   expect(wrongFlushedObject(node, world.ring)).toBeUndefined()
+})
+
+test('a get notices a shadowed value that an earlier release wrote, because warming skips loaded rows', () => {
+  const world = startWorld({ seed: 1, nodes: 1, warms: false })
+  const node = nodeOf(world, 1)
+  mustPut(world, 'k', 'older', { w: 1 })
+  mustPut(world, 'k', 'latest', { w: 1, expires: world.wall() + 3_600_000 })
+  untilFlushed(world)
+  world.pass(30_000)
+  world.crash('process')
+  node.disk.commit([{ row: 'm:shadowed', value: undefined }], 'disk', () => {})
+  world.pass(100)
+  world.start()
+  const isNoted = () =>
+    node.storage.shadowed.affects({ prefix: `${simBucket}\0`, conflicts: 'last-write-wins' })
+  expect(isNoted()).toBe(false)
+  expect(values(world, 'k', { r: 1 })).toHaveLength(2)
+  expect(isNoted()).toBe(true)
 })

@@ -4,7 +4,7 @@
 // instead.
 //
 // Invariant: a bucket is recorded no later than in the batch that logs such an object. Objects that an
-// earlier release wrote are noticed when they are loaded into memory at a start.
+// earlier release wrote are noticed when they are loaded into memory.
 
 import { isBytes, latin1Slice } from '../../base/bytes.js'
 import type { Key } from '../../base/units.js'
