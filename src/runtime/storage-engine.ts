@@ -72,7 +72,13 @@ export function openStorageEngine(ports: StoragePorts, storage: NodeStorage, nod
     lacking: node.lacking(),
   }))
   const onLoaded = (key: Key, object: Uint8Array) => parts.siblingExpiries.note(key, object)
-  const warming = new Warming(ports, storage, journal, hashOf, admission, () => walks.isListing, onLoaded)
+  const warming = new Warming(ports, storage, journal, hashOf, admission, {
+    objects: keyStats.objects,
+    isListing: () => walks.isListing,
+    isAwaited: () => keyStats.wereMissed || !keyStats.coverage.isWhole || !derived.coverage.isWhole,
+    isWatched: () => parts.changes.hasEvents,
+    onLoaded,
+  })
   const mayRun = () => warming.isOver && !journal.isEnding
   const drops = new Drops(ports, storage, { ...parts, generations: ports.generations })
   const rowCensus = new RowCensus(ports, { store, derived, admission, hashOf, mayRun })
@@ -128,7 +134,7 @@ function openWritePath(ports: StoragePorts, storage: NodeStorage, node: EngineCo
   const { incarnation, catchUp } = ports.incarnationInfo
   const hashOf = (key: Key) => hashInRing(cluster.knownRing, key)
   const deliver = (envelope: Envelope) => router.receive(envelope)
-  const admission = new Admission(ports.now, ports.lateness, () => storage.derived.mortalWrites)
+  const admission = new Admission(ports.now, ports.lateness, () => storage.derived.mortalWrites, ports.load)
   const journal: Journal = new Journal(ports, storage, {
     release: (envelope) => router.release(envelope),
     partitionOf: (hash) => partitionOf(cluster.knownRing, hash),

@@ -48,7 +48,9 @@ import {
   reapsPerSlice,
   sliceRows,
   slicesMin,
+  warmingCpuShareMax,
 } from '../../dist/runtime/background/admission.js'
+import { smallStore, warmingDelayMs } from '../../dist/runtime/background/warming.js'
 import { namespaceSlots, tagSlots, wholeSlots } from '../../dist/runtime/shared/invalidations.js'
 import { recoveryMs } from '../../dist/runtime/threads/node-reports.js'
 import { replyBytesMax } from '../../dist/server/commands/batch.js'
@@ -149,6 +151,12 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
     ['dropping a bucket | # | #', sliceRows.delete, slicesMin * sliceRows.delete],
     ['more than # slices', deletingSlicesMax],
     ['takes on # objects', slicesMin * reapsPerSlice],
+    ['uses more than #% of its cores', 100 * warmingCpuShareMax],
+  ],
+  'docs/reference/footprint.md': [
+    ['begins # after the start', warmingDelayMs],
+    ['at most # objects loads its first #', smallStore.objects, smallStore.bytes],
+    ['uses more than #% of its cores', 100 * warmingCpuShareMax],
   ],
   'docs/internals/reaping.md': [['# is only flushed', manualBytesMax]],
   'docs/concepts.md': [

@@ -107,6 +107,7 @@ export interface SimNodeWorld {
   readonly logShifts: NodePorts['logShifts']
   readonly stamps: Pick<NodePorts, 'latestStamp' | 'publishStamp'>
   readonly lateness?: NodePorts['lateness']
+  readonly load?: NodePorts['load']
   readonly cacheDisk?: ((node: NodeId) => CacheDiskPorts) | undefined
   readonly reapAfterMs: Millis
   readonly rarely: ((branch: RareBranch) => boolean) | undefined
@@ -301,6 +302,7 @@ export class SimNode {
       reapAfterMs: world.reapAfterMs,
       ...(world.rarely && { rarely: world.rarely }),
       ...(world.lateness && { lateness: world.lateness }),
+      ...(world.load && { load: world.load }),
       ...(world.cacheDisk && { cacheDisk: world.cacheDisk(this.node) }),
       incarnationInfo: begun,
       storage: {

@@ -3,7 +3,7 @@
 import type { RareBranch } from '../../actors/actor.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import type { RingHash } from '../../core/ring/ring.js'
-import type { Lateness } from '../../runtime/background/admission.js'
+import type { Lateness, ProcessLoad } from '../../runtime/background/admission.js'
 import type { CacheDiskPorts } from '../../runtime/ports.js'
 import type { Store } from '../../storage/store.js'
 import type { Interruption } from './deciders.js'
@@ -25,6 +25,8 @@ export interface WorldOptions {
   readonly isIdle?: () => boolean
   /** Tells admission control whether requests are late. By default, background work has no limit. */
   readonly lateness?: Lateness | undefined
+  /** The load of the process that all nodes see. Without it, warming starts at once and does not yield. */
+  readonly load?: ProcessLoad | undefined
   /** Returns the disk limits of kept caches for a node's new incarnation. By default, there are none. */
   readonly cacheDisk?: ((node: NodeId) => CacheDiskPorts) | undefined
   /** Whether the nodes and the client share a cache front. By default, caches are written by message. */

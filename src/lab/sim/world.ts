@@ -64,6 +64,7 @@ export class World implements SimNodeWorld {
   readonly antiEntropyEveryMs: Millis
   readonly isIdle: () => boolean
   readonly lateness: WorldOptions['lateness']
+  readonly load: WorldOptions['load']
   readonly cacheDisk: WorldOptions['cacheDisk']
   readonly reapAfterMs: Millis
   readonly gossipEveryMs: Millis
@@ -123,6 +124,7 @@ export class World implements SimNodeWorld {
     this.antiEntropyEveryMs = options.antiEntropyEveryMs ?? 0
     this.isIdle = options.isIdle ?? (() => false)
     this.lateness = options.lateness
+    this.load = options.load
     this.cacheDisk = options.cacheDisk
     this.reapAfterMs = options.reapAfterMs ?? 0
     this.gossipEveryMs = options.gossipEveryMs ?? 0

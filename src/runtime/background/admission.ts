@@ -7,6 +7,9 @@
 //     otherwise, while tasks use them:            a quarter more, and eventually no limit
 //     no task has used any for a while:           few, because the next task may want many
 //
+// Warming costs most on other threads, in the store and the garbage collector, so it can fill the cores while
+// every node responds in time. Its own rate follows the same rule, but by the CPU time of the process.
+//
 // There is always a minimum, so that repair never stops. docs/internals/threads.md lists the tasks.
 
 import { limits } from '../../base/limits.js'
@@ -29,6 +32,8 @@ const slicesMax = 1000
  * puts wait for, and that wait does not show as lateness.
  */
 export const deletingSlicesMax = 100
+/** While requests arrive, warming slows down if the process uses more than this share of its cores. */
+export const warmingCpuShareMax = 0.4
 /** The slices of this much time may be used in one burst, as threads do not wake to the millisecond. */
 const burstMs = 10
 /** A waiting task gives up after ten seconds, so all waiting tasks get a slice within half that time. */
@@ -73,12 +78,22 @@ export interface Lateness {
   declareLate(until: Millis): void
 }
 
+/** What competes with warming for the cores. */
+export interface ProcessLoad {
+  /** The CPU time that all threads of the process have used so far, divided by the number of cores. */
+  cpuMsPerCore(): Millis
+  /** Whether any node has just received a request. */
+  hasRecentRequests(): boolean
+}
+
 /** The possible reasons for the current slice rate. */
 export const sliceReasons = ['no-requests', 'requests-late', 'requests-in-time', 'no-tasks'] as const
 
 export class Admission {
   /** Slices per second. */
   slices = Number.POSITIVE_INFINITY
+  /** How many of those slices warming may use per second, unless a request or a task waits for it. */
+  warmingSlices = Number.POSITIVE_INFINITY
   reason: (typeof sliceReasons)[number] = 'no-requests'
   /** The number of slices that tasks have taken in this incarnation. */
   taken = 0
@@ -97,12 +112,14 @@ export class Admission {
   private slicesTaken = 0
   private mortalWritesBefore = 0
   private mortalWritesPerSecond = 0
+  private cpuMsBefore: Millis = 0
 
   /** Without `lateness` there is no limit. `mortalWrites` counts written tombstones and expiring values. */
   constructor(
     private readonly now: () => Millis,
     private lateness: Lateness | undefined,
     private readonly mortalWrites: () => number = () => 0,
+    private readonly load?: ProcessLoad,
   ) {}
 
   /** Counts requests that were just received. `waitedMs` is an upper bound on how long they waited. */
@@ -136,6 +153,7 @@ export class Admission {
   liftLimit(): void {
     this.lateness = undefined
     this.slices = Number.POSITIVE_INFINITY
+    this.warmingSlices = Number.POSITIVE_INFINITY
     this.reason = 'no-requests'
   }
 
@@ -202,14 +220,23 @@ export class Admission {
     // A single late request is noise.
     if (this.late > 1 && this.late * lateShare > this.requests) this.lateness.declareLate(now + lateForMs)
     this.reason = this.reasonAt(now)
-    if (this.reason === 'requests-late')
-      this.slices = Math.max(slicesMin, Math.min(this.slices / 2, slicesFirst))
+    if (this.reason === 'requests-late') this.slices = lowered(this.slices)
     else if (this.reason === 'no-requests') this.slices = Number.POSITIVE_INFINITY
     else if (this.reason === 'no-tasks') this.slices = slicesFirst
-    else this.slices = this.slices > slicesMax ? Number.POSITIVE_INFINITY : this.slices * 1.25
+    else this.slices = raised(this.slices)
+    if (this.load !== undefined) this.adjustWarming(this.load, elapsedMs)
     this.requests = 0
     this.late = 0
     this.slicesTaken = 0
+  }
+
+  private adjustWarming(load: ProcessLoad, elapsedMs: Millis): void {
+    const cpuMs = load.cpuMsPerCore()
+    const isContended = cpuMs - this.cpuMsBefore > warmingCpuShareMax * elapsedMs
+    this.cpuMsBefore = cpuMs
+    if (!load.hasRecentRequests()) this.warmingSlices = Number.POSITIVE_INFINITY
+    else if (isContended) this.warmingSlices = lowered(this.warmingSlices)
+    else this.warmingSlices = this.slicesTaken === 0 ? slicesFirst : raised(this.warmingSlices)
   }
 
   private measureMortalWrites(elapsedMs: Millis): void {
@@ -225,4 +252,12 @@ export class Admission {
     if (this.requests === 0) return 'no-requests'
     return this.slicesTaken === 0 ? 'no-tasks' : 'requests-in-time'
   }
+}
+
+function lowered(slices: number): number {
+  return Math.max(slicesMin, Math.min(slices / 2, slicesFirst))
+}
+
+function raised(slices: number): number {
+  return slices > slicesMax ? Number.POSITIVE_INFINITY : slices * 1.25
 }

@@ -2,6 +2,10 @@
 // the disk nor a message. It reads no page while many messages are queued, and stops before anything would be
 // evicted.
 //
+// Warming is only an optimization, so it yields unless the store is small or something waits for it. It then
+// starts late, so that a short program does not pay for it, and keeps to the rate that admission control
+// derives from the load of the process.
+//
 // Once it has read the whole store, and nothing has been evicted since this incarnation started, it sets
 // `hasAllRows` on the buffer: a key that is not in memory then does not exist.
 //
@@ -23,7 +27,7 @@ import {
 import type { Row, RowKey } from '../../storage/store.js'
 import type { Journal } from '../commit/journal.js'
 import type { NodeStorage, StoragePorts } from '../ports.js'
-import type { Admission } from './admission.js'
+import { type Admission, sliceRows } from './admission.js'
 import { RowScan } from './row-scan.js'
 
 /** The row ranges to read: all objects, then all hints. */
@@ -39,12 +43,33 @@ const pauseMsListing: Millis = 25
 const queuedMax = 64
 /** The share of memory that warming leaves free for writes. */
 const roomShare = 1 / 8
+/** A store within both limits is loaded at once, which costs little compared with the start of a node. */
+export const smallStore = { objects: 5_000, bytes: 4 * 1024 * 1024 } as const
+/** How long the warming of a larger store waits after the start of a node. */
+export const warmingDelayMs: Millis = 3_000
+
+/** What the rest of the node needs from warming. */
+export interface WarmingHooks {
+  /** The number of objects that the node starts with. */
+  readonly objects: number
+  /** Whether the store is reading pages for clients. */
+  isListing(): boolean
+  /** Whether a census, or a request that needs one, is waiting for warming to end. */
+  isAwaited(): boolean
+  /** Whether a client watches for events. The expiry of a sibling has none until its object is loaded. */
+  isWatched(): boolean
+  onLoaded(key: Key, object: Uint8Array): void
+}
 
 export class Warming {
   private range = 0
   private readonly scan: RowScan
   private due: Millis
+  private readonly startsAt: Millis
+  /** When the latest page was requested. */
+  private requestedAt: Millis = 0
   private reading = false
+  private bytesRead = 0
   private readonly drops: number
   private readonly limitedDrops: number
   /** Whether every row read so far is in memory, tracked separately for buckets with a memory limit. */
@@ -58,23 +83,33 @@ export class Warming {
     private readonly journal: Journal,
     private readonly hashOf: (key: Key) => number,
     private readonly admission: Admission,
-    private readonly isListing = () => false,
-    private readonly onLoaded?: (key: Key, object: Uint8Array) => void,
+    private readonly hooks: WarmingHooks,
   ) {
     this.scan = new RowScan(storage.store, pageBytes)
     this.due = ports.now() + pauseMs
+    // Without a measure of the load, as in the simulator, warming costs nothing.
+    this.startsAt = ports.load === undefined ? 0 : ports.now() + warmingDelayMs
     this.drops = storage.memory.rowDrops
     this.limitedDrops = storage.memory.limits.rowDrops
     this.isOver = storage.memory.hasAllRows || ports.warms === false
   }
 
   nextDue(): Millis | undefined {
-    return this.isOver || this.reading ? undefined : this.due
+    return this.isOver || this.reading ? undefined : this.readAt
+  }
+
+  private get readAt(): Millis {
+    return this.yields && !this.hooks.isWatched() ? Math.max(this.due, this.startsAt) : this.due
+  }
+
+  private get yields(): boolean {
+    const isSmall = this.hooks.objects <= smallStore.objects && this.bytesRead <= smallStore.bytes
+    return !isSmall && !this.hooks.isAwaited()
   }
 
   /** Reads the next page if it is due and few messages are queued. */
   pump(now: Millis, queued: number): void {
-    if (this.isOver || this.reading || now < this.due) return
+    if (this.isOver || this.reading || now < this.readAt) return
     const { memory } = this.storage
     if (memory.rowDrops !== this.drops || !this.hasRoom()) {
       this.isOver = true
@@ -91,9 +126,12 @@ export class Warming {
     const { deletionCount: forgets } = this.journal
     const isForgetting = memory.hasUncommittedDeletes
     const limitedDrops = memory.limits.rowDrops
-    this.scan.read(ranges[this.range]!, rowsMax, (error, rows) => {
+    const now = this.ports.now()
+    const budget = this.rowBudget(now - this.requestedAt)
+    this.requestedAt = now
+    this.scan.read(ranges[this.range]!, Math.min(rowsMax, budget), (error, rows) => {
       this.reading = false
-      this.due = this.nextPage(this.ports.now())
+      this.due = Math.max(this.nextPage(this.ports.now()), this.requestedAt + this.sliceMs)
       if (error !== undefined) this.isOver = true
       else if (!isForgetting && memory.rowDrops === this.drops && this.journal.deletionCount === forgets)
         this.loadPage(rows, limitedDrops)
@@ -102,7 +140,18 @@ export class Warming {
   }
 
   private nextPage(now: Millis): Millis {
-    return this.admission.reason !== 'no-requests' && this.isListing() ? now + pauseMsListing : now
+    return this.admission.reason !== 'no-requests' && this.hooks.isListing() ? now + pauseMsListing : now
+  }
+
+  /** The least time between the requests of two pages, or 0 if warming has no limit of its own. */
+  private get sliceMs(): Millis {
+    return this.yields ? 1000 / this.admission.warmingSlices : 0
+  }
+
+  /** A page grows with the time since the previous one, so that slow turns do not lower the rate. */
+  private rowBudget(elapsedMs: Millis): number {
+    const { sliceMs } = this
+    return sliceMs === 0 ? pageRowsMax : Math.round(sliceRows.read * Math.max(1, elapsedMs / sliceMs))
   }
 
   private hasRoom(): boolean {
@@ -117,6 +166,7 @@ export class Warming {
         this.isOver = true
         return
       }
+      this.bytesRead += value.length
       this.loadRow(row, value, limitedDrops)
     }
     if (!this.scan.advance(rows)) this.endRange()
@@ -137,7 +187,7 @@ export class Warming {
       // Skip a corrupt row. A read of the key detects and repairs it.
       hasValidChecksum(value, hash) &&
       memory.put(key, hash, value, 'flushed')
-    if (isTaken) return this.onLoaded?.(key, value)
+    if (isTaken) return this.hooks.onLoaded(key, value)
     if (isLimited) this.hasAllLimited = false
     else this.hasAll = false
   }

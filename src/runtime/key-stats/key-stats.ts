@@ -60,6 +60,8 @@ export class KeyStats {
   /** Caches the bucket of the last change, because consecutive changes usually go to the same bucket. */
   private last: BucketStats
   readonly coverage = new Coverage()
+  /** True once a request has needed statistics that the expiry of objects in the store had outdated. */
+  wereMissed = false
   /** A copy of `coverage.isWhole` for the hot path. */
   private isWhole = true
   /** The point in time that all statistics describe. Objects that expire later are live. */
@@ -134,6 +136,7 @@ export class KeyStats {
     this.continueAdvance()
     const stats = this.buckets.get(prefix)?.byPartition[partition] ?? empty
     if (stats.knownUntil > this.asOf) return stats
+    this.wereMissed = true
     // By now, the expiring objects may have been loaded into memory or removed.
     const isOld = this.asOf - stats.knownUntil > recountAfterMs
     if (this.memory.hasAllRows || isOld) this.coverage.markStale(partition)
@@ -146,6 +149,11 @@ export class KeyStats {
    */
   prefixes(): Iterable<string> | undefined {
     return this.isWhole ? this.buckets.keys() : undefined
+  }
+
+  /** The number of objects that have been counted, live or dead. */
+  get objects(): number {
+    return [...this.buckets.values()].reduce((sum, { objects }) => sum + objects, 0)
   }
 
   /** True if the node definitely holds no object with this prefix, live or dead. */

@@ -37,7 +37,13 @@ function begin(options: Parameters<typeof handDriven>[0] = {}): void {
   }
   store.walk = walk
   journal = new Journal(ports, storage, { ...journalHooks, partitionOf: () => partition })
-  warming = new Warming(ports, storage, journal, hashOf, new Admission(ports.now, undefined))
+  warming = new Warming(ports, storage, journal, hashOf, new Admission(ports.now, undefined), {
+    objects: 0,
+    isListing: () => false,
+    isAwaited: () => false,
+    isWatched: () => false,
+    onLoaded: () => {},
+  })
 }
 
 function pump(queued = 0): void {
