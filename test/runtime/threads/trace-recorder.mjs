@@ -166,8 +166,9 @@ class Trace {
     const isRecovering = this.drawn('recovering', (node) => ports.logShifts.isRecovering(node))
     return {
       ...ports,
-      // The waiting times of requests cannot be replayed, so admission control must not see them.
+      // The waiting times of requests and the CPU time cannot be replayed, so admission control sees neither.
       lateness: undefined,
+      load: undefined,
       // Nor does a simulated node have a thread pool for its flushes to wait for.
       pacesFlushes: false,
       probePool: undefined,
