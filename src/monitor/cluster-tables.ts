@@ -3,7 +3,11 @@
 
 import { limits } from '../base/limits.js'
 import type { NodeStatus } from '../client/api/reports.js'
+import { cacheBucket } from '../client/arguments/keys.js'
 import { shownState } from '../client/operator/shown-state.js'
+import { readKeyCounts } from '../runtime/key-stats/key-counts.js'
+import type { KeyCount } from '../runtime/key-stats/key-stats.js'
+import type { CounterName } from '../runtime/shared/counters.js'
 import { conflictsOf, getsOf } from './cluster-metrics.js'
 import { bytes, count, duration, percent } from './format-number.js'
 import {
@@ -26,10 +30,24 @@ export interface Before {
   readonly caches: Reading['caches']
 }
 
+interface Sizes {
+  keysOf(bucket: string): KeyCount | undefined
+  /** The nodes keep one total for all buckets and caches without a memory budget. */
+  readonly shared: { readonly bytes: number; readonly evictions: number }
+}
+
+const aboutShared = 'A shared figure is the total of all buckets and caches without a memory budget.'
+
 export function tablesOf(reading: Reading, usage: Usage, before: Before, seconds: number): Table[] {
+  const nodes = reading.status.nodes.map(({ node }) => node)
+  const total = (name: CounterName) => sum(nodes.map((node) => reading.counters.get(node, name)))
+  const sizes: Sizes = {
+    keysOf: readKeyCounts(reading.counters, nodes),
+    shared: { bytes: total('sharedBytes'), evictions: total('sharedEvictions') },
+  }
   return [
-    ...(usage.has.caches ? [cacheTable(reading.caches, before.caches, seconds)] : []),
-    ...(usage.has.buckets ? [bucketTable(reading, usage, before.buckets, seconds)] : []),
+    ...(usage.has.caches ? [cacheTable(reading.caches, sizes, before.caches, seconds)] : []),
+    ...(usage.has.buckets ? [bucketTable(reading, sizes, usage, before.buckets, seconds)] : []),
     nodeTable(reading, usage, before, seconds),
   ]
 }
@@ -77,14 +95,23 @@ function nodeTable({ status, counters }: Reading, { has }: Usage, before: Before
   }
 }
 
-/** Only buckets and caches with their own `memory` budget have memory metrics. */
-function memoryCells(memory: GroupReading['memory']): KeyedRow['cells'] {
+function keysCell(found: KeyCount | undefined): string {
+  return found === undefined ? '–' : `${found.isUpperBound ? 'at most ' : ''}${count(found.keys)}`
+}
+
+function memoryCells(memory: GroupReading['memory'], { shared }: Sizes): KeyedRow['cells'] {
   return memory === undefined
-    ? { memory: 'shared', evictions: '–' }
+    ? { memory: `${bytes(shared.bytes)} (shared)`, evictions: `${count(shared.evictions)} (shared)` }
     : { memory: `${bytes(memory.bytes)} of ${bytes(memory.most)}`, evictions: count(memory.evictions) }
 }
 
-function bucketTable(reading: Reading, usage: Usage, before: Usage['buckets'], seconds: number): Table {
+function bucketTable(
+  reading: Reading,
+  sizes: Sizes,
+  usage: Usage,
+  before: Usage['buckets'],
+  seconds: number,
+): Table {
   const { buckets, replicas, has } = usage
   const named = [...replicas.keys()].slice(0, limits.bucketsNamedMax)
   const hasOthers = replicas.size > named.length || buckets.some(({ name }) => name === '')
@@ -99,23 +126,30 @@ function bucketTable(reading: Reading, usage: Usage, before: Usage['buckets'], s
         'keys found': gets === 0 ? '–' : percent(1 - totalOf(now, 'missing') / gets, 1),
         'gets per second': count(Math.max(0, gets - getsOf(last)) / seconds),
         'writes per second': count(Math.max(0, totalOf(now, 'writes') - totalOf(last, 'writes')) / seconds),
-        ...memoryCells(row === '' ? undefined : reading.memoryOf(row)),
+        keys: keysCell(row === '' ? undefined : sizes.keysOf(row)),
+        ...memoryCells(row === '' ? undefined : reading.memoryOf(row), sizes),
         ...(has.siblings && { 'gets with siblings': count(conflictsOf(now)) }),
       },
     }
   })
   return {
     title: 'Buckets',
-    about: 'A bucket is a named set of keys with its own settings.',
+    about: `A bucket is a named set of keys with its own settings. ${aboutShared}`,
     ...contentsOf(rows),
   }
 }
 
-function cacheTable(caches: Reading['caches'], before: Reading['caches'], seconds: number): Table {
+function cacheTable(
+  caches: Reading['caches'],
+  sizes: Sizes,
+  before: Reading['caches'],
+  seconds: number,
+): Table {
   const rows = caches.map((cache): KeyedRow => {
     const last = before.filter(({ name }) => name === cache.name)
     const calls = callsOf(cache)
     const loads = fieldOf(cache, 'loads')
+    const stored = cache.name === '' ? undefined : sizes.keysOf(cacheBucket(cache.name))
     return {
       cells: {
         cache: cache.name === '' ? 'all others' : cache.name,
@@ -125,13 +159,15 @@ function cacheTable(caches: Reading['caches'], before: Reading['caches'], second
         'mean load time': loads === 0 ? '–' : duration(fieldOf(cache, 'loadMs') / loads),
         'failed loads': count(fieldOf(cache, 'loadFailures')),
         'timed out': count(fieldOf(cache, 'loadTimeouts')),
-        ...memoryCells(cache.memory),
+        // With a budget, the figure is the one that `cache.stats()` reports.
+        entries: cache.memory === undefined ? keysCell(stored) : count(cache.memory.objects),
+        ...memoryCells(cache.memory, sizes),
       },
     }
   })
   return {
     title: 'Caches',
-    about: 'A cache is shared by all threads. On a miss, only one of them calls the loader.',
+    about: `All threads use the same cache. On a miss, only one of them calls the loader. ${aboutShared}`,
     ...contentsOf(rows),
   }
 }

@@ -46,6 +46,12 @@ const volatileMax = 262_144
 
 const empty: Readonly<PartitionStats> = new PartitionStats()
 
+export interface KeyCount {
+  readonly keys: number
+  /** True if some of the keys may have expired while they were only on disk. */
+  readonly isUpperBound: boolean
+}
+
 export interface RemovalListener {
   /** Called for each object in memory whose last value has expired. */
   expired(entry: EntryPlace): void
@@ -141,6 +147,19 @@ export class KeyStats {
     const isOld = this.asOf - stats.knownUntil > recountAfterMs
     if (this.memory.hasAllRows || isOld) this.coverage.markStale(partition)
     return undefined
+  }
+
+  /** Sums a bucket's live keys in these partitions. Unlike `of`, it never causes a recount. */
+  estimate(prefix: string, partitions: readonly Partition[]): KeyCount {
+    const count = { keys: 0, isUpperBound: false }
+    const byPartition = this.buckets.get(prefix)?.byPartition
+    if (byPartition === undefined) return count
+    for (const partition of partitions) {
+      const { keys, knownUntil } = byPartition[partition] ?? empty
+      count.keys += keys
+      count.isUpperBound ||= keys > 0 && knownUntil <= this.asOf
+    }
+    return count
   }
 
   /**

@@ -60,6 +60,7 @@ export function latencyPercentile(counts: ArrayLike<number>, share: number): Mil
 /**
  * `beat` is the time of the last heartbeat, and `beats` is the number of heartbeats. `requestedAt` is when
  * the node last received a client request, and `busyAt` when it last had a reason to keep the cluster awake.
+ * `sharedBytes` and `sharedEvictions` cover the buckets and caches without a memory budget.
  */
 const counterNames = [
   'incarnation',
@@ -123,6 +124,8 @@ const counterNames = [
   'hedgesDenied',
   'windowLimit',
   'stalledLanes',
+  'sharedBytes',
+  'sharedEvictions',
 ] as const
 
 export type CounterName = (typeof counterNames)[number]
@@ -173,6 +176,8 @@ export const fieldsOf = {
   ],
   /** The size of a kept cache's entries in a node's store. */
   cacheDisk: ['bytes'],
+  /** A bucket's live keys in the partitions that a node owns (key-stats/key-counts.ts). */
+  keys: ['keys', 'isUpperBound', 'isKnown'],
 } as const satisfies Readonly<Record<string, readonly string[]>>
 
 export type GroupKind = keyof typeof fieldsOf
@@ -188,8 +193,12 @@ export interface Group {
 
 const fieldsMax = 10
 const groupNameBytesMax = 64
-/** The most groups per thread. Further names of a kind share the group with the empty name. */
-const groupsMax = 64
+/**
+ * The most named groups per thread. Further names of a kind share the group with the empty name. Key counts
+ * have as many again, so that they take no room from the other kinds.
+ */
+export const namedGroupsMax = 60
+const groupsMax = 2 * namedGroupsMax + groupKinds.length
 
 // Offsets within an entry, in doubles.
 const operationsAt = counterNames.length
@@ -308,8 +317,10 @@ export class Counters {
     const found = groups.findIndex((group) => group.kind === kind && group.name === name)
     if (found >= 0) return groupIndex(thread, found)
     const encoded = Buffer.from(name)
-    // The last slots are reserved for the groups with the empty name.
-    const isRoom = groups.length < groupsMax - groupKinds.length && encoded.length <= groupNameBytesMax
+    const rivals = groups.filter(
+      (group) => group.name !== '' && (group.kind === 'keys') === (kind === 'keys'),
+    )
+    const isRoom = rivals.length < namedGroupsMax && encoded.length <= groupNameBytesMax
     if (name !== '' && !isRoom) return this.group(thread, kind, '')
     const at = groupIndex(thread, groups.length)
     this.words[(at + fieldsMax) * 2] = groupKinds.indexOf(kind)
@@ -328,7 +339,8 @@ export class Counters {
     }
   }
 
-  private groupsOf(thread: NodeId): Group[] {
+  /** Returns the groups of one thread. */
+  groupsOf(thread: NodeId): Group[] {
     const count = Atomics.load(this.words, (thread * entrySize + groupCountAt) * 2)
     return Array.from({ length: count }, (_, index) => {
       const at = groupIndex(thread, index)

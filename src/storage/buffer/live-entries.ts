@@ -79,6 +79,8 @@ export class LiveEntries {
   limitedRowDrops = 0
   /** The number of dropped objects that were neither expired nor deleted. */
   evictions = 0
+  /** The part of `evictions` that was in pool 0. */
+  sharedEvictions = 0
   /** The hashes of the keys added since a listing started, or undefined if there is no listing. */
   newHashes: number[] | undefined
   /** The hashes of volatile entries that were evicted although their keys have rows. */
@@ -354,6 +356,7 @@ export class LiveEntries {
     if (isLive) {
       this.evictions++
       if (poolOf(queue) > 0) this.pools.countEviction(poolOf(queue))
+      else this.sharedEvictions++
     }
     // An expired object that was in use will soon be loaded again. As a ghost, it then goes straight to the
     // main queue.

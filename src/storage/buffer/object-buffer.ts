@@ -85,6 +85,11 @@ export class ObjectBuffer extends UnflushedEntries {
     return this.arena.liveUnits * 8
   }
 
+  /** The part of `liveBytes` that is in pool 0, which the buckets without a limit share. */
+  get sharedBytes(): number {
+    return this.liveBytes - this.pools.units * 8
+  }
+
   /** The size of the unflushed objects, including entry headers and objects whose rows are being written. */
   get unflushedBytes(): number {
     return this.arena.unflushedUnits * 8

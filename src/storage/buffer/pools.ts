@@ -158,6 +158,11 @@ export class Pools {
     return this.queueUnits[queue] as number
   }
 
+  /** The live units of all pools except 0. */
+  get units(): number {
+    return this.queueUnits.reduce((sum, units) => sum + units, 0)
+  }
+
   private charge(pool: number): number {
     const record = recordOf(pool)
     const units = this.words[record + poolWord.liveUnits] as number
