@@ -16,6 +16,8 @@ const lateMs: Millis = 100
 /** How long a key's record is kept. Replicas that missed a write usually have it by then. */
 const keptMs: Millis = 60_000
 const keysMax = 65_536
+/** How many overtaken versions of a key are remembered. An older one can cause an event that is corrected. */
+const overtakenMax = 8
 
 export type KeyChange = Pick<ReportedChange, 'kind' | 'key' | 'stamp'>
 
@@ -32,7 +34,7 @@ interface Version extends KeyChange {
   readonly isOld: boolean
   /** The combined effect on those replicas. */
   effect: ChangeEffect
-  /** True if a replica has merged a concurrent write into this version, which kept its timestamp. */
+  /** True if a replica has replaced this version by one whose timestamp is no greater. */
   isMerged: boolean
 }
 
@@ -44,6 +46,8 @@ interface KeyRecord {
   eventStamp: Timestamp
   /** The versions that some replicas have not reported yet. */
   versions: Version[]
+  /** The `low` and `high` halves of the signatures of the last overtaken versions, oldest first. */
+  overtaken: number[]
 }
 
 type Identified = Pick<ReportedChange, 'kind' | 'effect' | 'stamp' | 'high' | 'low'>
@@ -62,6 +66,15 @@ function isSuperseded({ last }: KeyRecord, change: Identified): boolean {
   if (change.stamp < last.stamp) return true
   if (change.effect === 'sibling-expired') return last.kind !== 'put'
   return last.kind === 'expire' && change.kind !== 'expire' && hasSameSignature(last, change)
+}
+
+/**
+ * True for a late attempt at a write that has been overtaken, although its timestamp is fresh. A replica that
+ * has stored one of the current versions can only be reporting a successor.
+ */
+function isLateAttempt({ overtaken, versions }: KeyRecord, { high, low, replica }: ReportedChange): boolean {
+  const isRepeated = overtaken.some((half, at) => at % 2 === 0 && half === low && overtaken[at + 1] === high)
+  return isRepeated && !versions.some(({ storedBy }) => storedBy.includes(replica))
 }
 
 /** Whether a change still needs its final event, which a version that replaces it must then provide. */
@@ -93,10 +106,11 @@ export class ChangeCoalescer {
         return this.add({ ...report, stamp: write.stamp }, r, now)
     }
     if (isSuperseded(record, report)) return this.addSuperseded(record, report)
+    if (isLateAttempt(record, report)) return
     const version = this.versionOf(record, report, r, now)
     const wasUnchanged = version.effect === 'unchanged'
     if (effect === 'changed' || version.effect === 'unknown') version.effect = effect
-    if (isWrite(report) && effect !== 'unknown') this.noteStored(record, version, replica)
+    if (isWrite(report) && effect !== 'unknown') this.noteStored(record, version, report)
     const isNewReplica = !version.replicas.includes(replica)
     if (isNewReplica) version.replicas.push(replica)
     const surplus = version.replicas.length - version.needed
@@ -150,13 +164,14 @@ export class ChangeCoalescer {
   }
 
   /**
-   * Orders the versions that have one timestamp by the order in which a replica stored them. A tombstone that
-   * has gained a concurrent value must not have the last event.
+   * Where timestamps do not order versions, the order in which a replica stored them does. A tombstone that
+   * has gained a concurrent value must not have the last event, and neither must an obsolete attempt.
    */
-  private noteStored(record: KeyRecord, version: Version, replica: NodeId): void {
+  private noteStored(record: KeyRecord, version: Version, { replica, stamp }: ReportedChange): void {
     if (version.storedBy.includes(replica)) return
     for (const each of version.isMerged ? [] : record.versions) {
-      if (each.stamp !== version.stamp || !each.storedBy.includes(replica)) continue
+      if (each.stamp < version.stamp || each.stamp > Math.max(stamp, version.stamp)) continue
+      if (!each.storedBy.includes(replica)) continue
       if (isUnconfirmedChange(each)) version.effect = 'changed'
       each.isMerged = true
     }
@@ -166,7 +181,7 @@ export class ChangeCoalescer {
   private recordOf(key: Key, now: Millis): KeyRecord {
     let record = this.records.get(key)
     if (record === undefined) {
-      record = { since: now, last: undefined, eventStamp: 0, versions: [] }
+      record = { since: now, last: undefined, eventStamp: 0, versions: [], overtaken: [] }
       this.records.set(key, record)
       if (this.records.size > keysMax) this.evictOldest()
     }
@@ -191,7 +206,11 @@ export class ChangeCoalescer {
         this.deliver(record, each)
     const overtaken = record.versions.filter(({ stamp }) => stamp < version.stamp)
     if (overtaken.length > 0) {
-      for (const each of overtaken) this.pending.delete(each)
+      for (const each of overtaken) {
+        this.pending.delete(each)
+        record.overtaken.push(each.low, each.high)
+      }
+      record.overtaken.splice(0, record.overtaken.length - 2 * overtakenMax)
       record.versions = record.versions.filter(({ stamp }) => stamp >= version.stamp)
     }
     // The deleted value may have existed only in hints.

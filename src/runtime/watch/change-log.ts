@@ -15,10 +15,12 @@ import type { Changes, Follow } from '../../core/protocol/watch.js'
 import { type Located, latestTimestamp, modeOf } from '../../core/versions/encoded-object.js'
 import { endOf } from '../../core/versions/lifetime.js'
 import { replacedBy } from '../../core/versions/lock-version.js'
+import { latestOf } from '../../core/versions/merge.js'
 import type { Timestamp } from '../../core/versions/object.js'
 import { decodeVerified, hasValidChecksum, tryDecodeObject } from '../../core/versions/object-codec.js'
 import { timestampMillis } from '../../core/versions/timestamp.js'
 import { gone } from '../key-stats/partition-stats.js'
+import { ReportOrder } from './report-order.js'
 import { effectOf } from './write-effect.js'
 import { signWrite } from './write-signature.js'
 
@@ -61,6 +63,7 @@ export class ChangeLog {
   private readonly watchers = new Map<NodeId, Watcher>()
   /** The watched buckets from which a memory-only value was evicted. Watchers may still have that value. */
   private readonly evictedFrom = new Set<string>()
+  private readonly order = new ReportOrder()
   /** The internal prefix of the last key, and the clients that watch its bucket. */
   private lastPrefix = '\0'
   private lastMatches = noMatches
@@ -98,7 +101,9 @@ export class ChangeLog {
     }
     this.lastPrefix = '\0'
     this.hasEvents = [...this.watchers.values()].some((watcher) => !watcher.onlyCopies)
-    if (!this.hasEvents) this.evictedFrom.clear()
+    if (this.hasEvents) return
+    this.evictedFrom.clear()
+    this.order.clear()
   }
 
   hasEventsFor(key: Key): boolean {
@@ -129,6 +134,8 @@ export class ChangeLog {
     const { kind, effect, hasExpired } = effectOf(earlier, decodeVerified(object), wall, isOld)
     if (kind === 'delete' && effect === 'unchanged' && replaced !== undefined)
       this.flushExpiry(own, hash, replaced, wall)
+    const replacedStamp = typeof earlier === 'object' ? latestOf(earlier).stamp : 0
+    const reported = isHint || events.length === 0 ? stamp : this.order.ofWrite(own, stamp, replacedStamp)
     signWrite(object, hash, this.signature)
     this.note(matches, {
       kind,
@@ -136,8 +143,9 @@ export class ChangeLog {
       key: own,
       replica: isHint ? ownerOfHint(key) : this.node,
       copies: modeOf(object).replicaCount,
-      isOld,
-      stamp,
+      // No other replica may report a correction, so it must not count as a repair.
+      isOld: isOld && reported === stamp,
+      stamp: reported,
       ...this.signature,
     })
     if (hasExpired) this.expired(own, hash, object)
@@ -179,7 +187,7 @@ export class ChangeLog {
       // All replicas share a clock, so one report is enough, and the time identifies the change.
       copies: 1,
       isOld: false,
-      stamp,
+      stamp: this.order.ofStored(key, stamp),
       high: Math.floor(at / 2 ** 32),
       low: at >>> 0,
     })
@@ -203,7 +211,7 @@ export class ChangeLog {
       replica: this.node,
       copies: modeOf(object).replicaCount,
       isOld: false,
-      stamp: latestTimestamp(object),
+      stamp: this.order.ofStored(key, latestTimestamp(object)),
       ...this.signature,
     })
   }

@@ -164,3 +164,28 @@ test('a retried put has an expire event, although its surviving attempt has the 
   changes.add(told(1, 1, { kind: 'expire', high: 2 }), 2, 0)
   expect(kinds()).toEqual(['put', 'expire'])
 })
+
+test.each(['delete', 'expire'] as const)(
+  'a late attempt at an overtaken write causes no %s event',
+  (kind) => {
+    const { changes, kinds } = watching()
+    for (const replica of [2, 3]) changes.add(told(1, replica, { kind: 'delete' }), 2, 0)
+    for (const replica of [2, 3]) changes.add(told(2, replica), 2, 0)
+    changes.add(told(9, 1, { kind, high: 1 }), 2, 0)
+    changes.sweep(1_000)
+    expect(kinds()).toEqual(['delete', 'put'])
+  },
+)
+
+test.each([
+  ['before', 0, ['put']],
+  ['after', 100, ['put', 'delete', 'put']],
+])('a replica corrects an unknown late attempt %s its event', (_name, correctedAt, expected) => {
+  const { changes, kinds } = watching()
+  for (const replica of [2, 3]) changes.add(told(2, replica), 2, 0)
+  changes.add(told(9, 1, { kind: 'delete' }), 2, 0)
+  changes.sweep(correctedAt)
+  changes.add(told(10, 1, { high: 2 }), 2, correctedAt)
+  changes.sweep(1_000)
+  expect(kinds()).toEqual(expected)
+})

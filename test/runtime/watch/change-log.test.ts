@@ -93,3 +93,25 @@ test('watchers are notified of a loss when a sibling expires that the node had n
   expiries.pump(1_000)
   expect([reports(), expiries.nextDue()]).toEqual([['lost', 'put sibling-expired'], undefined])
 })
+
+test('the versions that replace a late attempt are reported as its successors, and not as repairs', () => {
+  const { log } = watching()
+  const late = clockTimestamp(wall)
+  const [attempt, stale, current, next] = [0, -900, -800, 50].map((ms) =>
+    objectOf({ stamp: clockTimestamp(wall + ms) }),
+  )
+  log.stored(key, hash, stale, wall + 500_000, locate(attempt))
+  log.stored(key, hash, current, wall, locate(stale))
+  log.expired(key, hash, current)
+  log.siblingExpired(key, clockTimestamp(wall - 800), wall)
+  log.stored(key, hash, next, wall, locate(current))
+  const reported = []
+  log.flush(0, (_client, { changes }) =>
+    readChanges(
+      changes,
+      ({ stamp, isOld }) => reported.push(isOld || stamp - late),
+      () => {},
+    ),
+  )
+  expect(reported).toEqual([1, 2, 2, 2, clockTimestamp(wall + 50) - late])
+})

@@ -4,50 +4,14 @@
 import { describe, expect, test } from 'vitest'
 import { limits } from '../../../dist/base/limits.js'
 import { seededRandom } from '../../../dist/base/random.js'
-import { ChangeCoalescer } from '../../../dist/client/watch/coalescer.js'
-import { singleAddress } from '../../../dist/core/protocol/address.js'
-import { readChanges } from '../../../dist/core/protocol/changes-codec.js'
-import { keyOf, type SimWrite, simBucket } from '../../../dist/lab/sim/client.js'
+import type { SimWrite } from '../../../dist/lab/sim/client.js'
 import { countHedges, startWithDisks as start } from '../../lab/sim/hedging.js'
 import { keyLedBy, mustPut, put, valuesAtEach } from '../../lab/sim/helpers.js'
+import { watchEvents } from '../../lab/sim/watching.js'
 import { seeds } from '../../support/runs.js'
 
 const pauseMs = 280
 const latest = { conflicts: 'last-write-wins' } as const
-
-/** Returns the number of events for each key, as the client's coalescer emits them. */
-function watch(world) {
-  const events = new Map<string, number>()
-  const coalescer = new ChangeCoalescer(({ key }) =>
-    events.set(keyOf(key), (events.get(keyOf(key)) ?? 0) + 1),
-  )
-  world.client.onNotice = ({ message }) => {
-    if (message.type === 'changes')
-      readChanges(
-        message.changes,
-        (each) => coalescer.add(each, 2, world.now()),
-        () => {},
-      )
-    coalescer.sweep(world.now())
-  }
-  const message = {
-    type: 'follow',
-    number: 1,
-    isWhole: true,
-    watched: [[simBucket, '', 'events']],
-    subscribers: [],
-  }
-  for (const node of [1, 2, 3])
-    world.client.sendTo({
-      to: singleAddress('host', node),
-      from: singleAddress('client', 0),
-      request: 0,
-      deadline: 0,
-      message,
-    })
-  world.pass(10)
-  return events
-}
 
 /** Starts writers that each create, replace, delete and recreate one key after another, until `stop`. */
 function startWriters(world, count: number, options: SimWrite) {
@@ -91,7 +55,7 @@ describe.each(kinds)('writes with %s', (_name, options) => {
   test.each(seeds(1, 20))('go around a paused thread or disk, and take effect once (seed %i)', (seed) => {
     const { world, disk } = start(seed)
     const random = seededRandom(seed, 7)
-    const [events, hedges] = [watch(world), countHedges(world)]
+    const [events, hedges] = [watchEvents(world), countHedges(world)]
     const stop = startWriters(world, 4, options)
     for (let round = 0; round < 6; round++) {
       world.pass(300 + random() * 100)
@@ -109,7 +73,7 @@ describe.each(kinds)('writes with %s', (_name, options) => {
     expect(writes.filter(({ step, response }) => response.existed !== (step === 1 || step === 2))).toEqual([])
     for (const key of new Set(writes.map((each) => each.key))) {
       expect(valuesAtEach(world, key), key).toEqual(Array(3).fill(['recreated']))
-      expect(events.get(key), key).toBe(4)
+      expect(events.get(key), key).toHaveLength(4)
     }
   })
 
