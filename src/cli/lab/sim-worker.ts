@@ -5,6 +5,7 @@ import { hostsPlanOf } from '../../lab/sim/hosts/plan.js'
 import { runHosts } from '../../lab/sim/hosts/run-hosts.js'
 import { runKeptCaches } from '../../lab/sim/kept-caches.js'
 import { type PlanOptions, planOf } from '../../lab/sim/plan.js'
+import { type ProcessesOptions, runProcesses } from '../../lab/sim/processes/run-processes.js'
 import { runRingChanges } from '../../lab/sim/ring-changes/run-ring-changes.js'
 import { runPlan } from '../../lab/sim/run.js'
 import { runShortRuns } from '../../lab/sim/short-runs.js'
@@ -26,6 +27,8 @@ export interface SeedsTask
   readonly keptCaches: boolean
   /** Whether the members and the properties of the buckets change at the same time. */
   readonly ringChanges: boolean
+  /** Set if the real client runs in several processes. */
+  readonly processes?: Pick<ProcessesOptions, 'build' | 'previous'> | undefined
 }
 
 export interface SeedResult {
@@ -56,6 +59,7 @@ const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolv
 /** Runs one seed of the simulation that the task selects. */
 export function runSeed(seed: number, task: SeedsTask, trace: boolean) {
   const { hosts } = task
+  if (task.processes) return runProcesses(seed, { ...task, ...task.processes, trace })
   if (task.ringChanges) return runRingChanges(seed, { ...task, settle, trace })
   if (task.shortRuns) return runShortRuns(seed, { ...task, trace })
   if (task.keptCaches) return runKeptCaches(seed, { ...task, trace })

@@ -15,6 +15,7 @@ import {
 } from '../terminal/arguments.js'
 import { canShowProgress, clearProgress, print, printJson, showProgress } from '../terminal/output.js'
 import { duration, table } from '../terminal/table.js'
+import { buildsOf, processesFlags, showShrunkProcesses } from './sim-processes.js'
 import { runSeed, type SeedResult, type SeedsTask } from './sim-worker.js'
 
 const options: readonly Option[] = [
@@ -30,6 +31,16 @@ const options: readonly Option[] = [
   { name: 'short-runs', help: 'restart often, and check that shutdowns reap without resurrecting values' },
   { name: 'kept-caches', help: 'evict from a cache on disk during crashes and ring changes' },
   { name: 'ring-changes', help: 'add and remove nodes while buckets change their n and durability' },
+  {
+    name: 'processes',
+    help: 'call the public API from several processes; needs Linux and the package rolldown',
+  },
+  {
+    name: 'build',
+    value: 'DIR',
+    help: 'with --processes: test the package in this folder (default: this one)',
+  },
+  { name: 'previous', value: 'DIR', help: 'with --processes: some processes run the package in this folder' },
   { name: 'nodes', value: 'S', help: 'nodes of the cluster (default: drawn from the seed)' },
   { name: 'copies', value: 'N', help: 'replicas of each key (default: drawn from the seed)' },
   { name: 'seconds', value: 'T', help: 'virtual seconds with faults (default: drawn from the seed)' },
@@ -80,6 +91,10 @@ async function run(args: readonly string[]): Promise<number> {
     shortRuns: given['short-runs'] === true,
     keptCaches: given['kept-caches'] === true,
     ringChanges: given['ring-changes'] === true,
+    processes: await buildsOf(
+      given,
+      options.map(({ name }) => name),
+    ),
     nodes: integerOption(given, 'nodes', hosts === undefined ? 2 : 1, 16),
     copies: integerOption(given, 'copies', 1, 16),
     seconds: integerOption(given, 'seconds', 1, 3_600),
@@ -102,6 +117,8 @@ async function run(args: readonly string[]): Promise<number> {
   )
   if (mode !== undefined && conflict !== undefined)
     throw new UsageError(`--${mode} cannot be combined with --${conflict}`)
+  if (given['shrink'] === true && task.processes)
+    return showShrunkProcesses(task.from, { ...task, ...task.processes })
   if (given['shrink'] === true) return showShrunk(task, given['trace'] === true)
   if (given['trace'] === true) return showTrace(task)
   return showAll(task, jobs, given['json'] === true)
@@ -201,7 +218,8 @@ function reportOf(all: readonly SeedResult[], task: SeedsTask, ms: number, jobs:
     damage,
   }
   const flag = Object.entries(modes).find(([, isChosen]) => isChosen)?.[0]
-  const mode = flag ? ` --${flag}` : hosts === undefined ? '' : ` --hosts ${hosts}`
+  const other = flag ? ` --${flag}` : hosts === undefined ? '' : ` --hosts ${hosts}`
+  const mode = task.processes ? processesFlags(task.processes) : other
   const failures = all
     .filter(({ check }) => check !== undefined)
     .map(({ seed, check, text }) => ({ seed, check, text, command: commandOf(seed, task) + mode }))

@@ -32,20 +32,25 @@ export function shrink(seed: number, given: PlanOptions = {}, run: RunOptions = 
   for (let nodes = 2; nodes < whole.nodes; nodes++) if (attempt({ ...options, nodes })) break
   const left = (of: 'faults' | 'operations') => planOf(seed, options)[of].map(({ index }) => index)
   for (const of of ['faults', 'operations', 'faults'] as const) {
-    minimize(left(of), (indexes) => attempt({ ...options, [of]: new Set(indexes) }))
+    const steps = reductions(left(of))
+    for (let step = steps.next(); !step.done; )
+      step = steps.next(attempt({ ...options, [of]: new Set(step.value) }))
   }
   const last = Math.max(0, ...planOf(seed, options).operations.map(({ at }) => at))
   attempt({ ...options, seconds: Math.ceil(last / 1_000) + 1 })
   return { plan: planOf(seed, options), options, runs }
 }
 
-/** Removes halves, then quarters, and so on down to single indexes, as long as the remainder still fails. */
-function minimize(all: readonly number[], fails: (left: readonly number[]) => boolean): void {
+/**
+ * Removes halves, then quarters, and so on down to single indexes. It yields each remainder, and is told
+ * whether that remainder still fails.
+ */
+export function* reductions(all: readonly number[]): Generator<readonly number[], void, boolean> {
   let left = all
   for (let size = Math.ceil(left.length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
     for (let at = 0; at < left.length; ) {
       const rest = [...left.slice(0, at), ...left.slice(at + size)]
-      if (fails(rest)) left = rest
+      if (yield rest) left = rest
       else at += size
     }
   }

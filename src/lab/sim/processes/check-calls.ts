@@ -1,0 +1,74 @@
+// The checks that apply to every call: it settles within its documented bound, it fails only with a
+// documented code, and it fails only for a reason.
+
+import { isErrorCode } from '../../../base/errors.js'
+import { getOrInsert } from '../../../base/maps.js'
+import type { Millis } from '../../../base/units.js'
+import { type Call, type Client, describe, type History } from './history.js'
+import type { Plan } from './plan.js'
+
+/** Reports a broken guarantee, with the calls that show it. */
+export type Fail = (check: string, ...evidence: readonly (Call | string)[]) => void
+
+export const defaultTimeoutMs: Millis = 5_000
+const burstMsMax: Millis = 120_000
+/** A request completes within a second of its deadline. */
+const slackMs: Millis = 1_000
+/** A busy thread needs a few more turns of its event loop to notice that the nodes hang. */
+const busySlackMs: Millis = 3_000
+
+export function checkCalls(history: History, plan: Plan, fail: Fail): void {
+  const successes = new Map<Client, Call[]>()
+  for (const call of history.calls)
+    if (call.outcome === 'ok') getOrInsert(successes, call.client, () => []).push(call)
+  for (const call of history.calls) {
+    const { error, outcome, client } = call
+    if (outcome === 'open') {
+      if (!client.thread.isDead) fail('a call never settles', call)
+      continue
+    }
+    if (isLate(call, plan, successes.get(client) ?? [])) fail('a call exceeds its bound', call)
+    else if (outlastsHang(call, history)) fail('a call waits for nodes that hang', call)
+    if (error === undefined || call.mayFailWith?.includes(error.code ?? error.message)) continue
+    if (!isErrorCode(error.code ?? ''))
+      fail('an error has no documented code', describe(call), `${error.stack}`)
+    else if (!isExcused(call, history)) fail('a call fails without a reason', call, error.message)
+  }
+}
+
+/** The default timeout leaves out the time in a queue that the nodes are draining. */
+function isLate(call: Call, plan: Plan, successes: readonly Call[]): boolean {
+  const { startedAt, endedAt, pausedMs, boundMs = plan.options.timeout } = call
+  const exceeds = (from: Millis, ms: Millis) => endedAt - from - pausedMs > ms + slackMs
+  if (boundMs !== undefined) return exceeds(startedAt, boundMs)
+  if (!exceeds(startedAt, defaultTimeoutMs)) return false
+  const progress = successes.filter((other) => other.space === call.space && other.end < call.end)
+  const drainedAt = progress.reduce((last, other) => Math.max(last, other.endedAt), startedAt)
+  return exceeds(drainedAt, defaultTimeoutMs) || exceeds(startedAt, burstMsMax)
+}
+
+/** If the nodes hang, calls fail in about five seconds, however busy their thread is. */
+function outlastsHang(call: Call, history: History): boolean {
+  const limitMs = defaultTimeoutMs + busySlackMs
+  if (call.boundMs !== undefined || call.endedAt - call.startedAt < limitMs) return false
+  const faults = history.during(call.startedAt, call.endedAt)
+  if (faults.some(({ kind, client }) => kind === 'pause-client' && client === call.client)) return false
+  if (faults.some(({ kind }) => /^(kill-node|kill-holder|hand-over|change-ring)$/.test(kind))) return false
+  return faults.some(
+    ({ kind, from, until }) =>
+      (kind === 'pause-nodes' || kind === 'pause-holder') &&
+      Math.min(until, call.endedAt) - Math.max(from, call.startedAt) > limitMs,
+  )
+}
+
+function isExcused(call: Call, history: History): boolean {
+  const { client, startedAt, endedAt, error } = call
+  // `close` waits for the requests in flight, but not for loaders, locks or the next step of a call.
+  if (client.leftAt <= endedAt && (call.boundMs !== undefined || client.leftAt <= startedAt)) return true
+  const faults = history.during(startedAt, endedAt)
+  // Another node may take over as decider after a short pause.
+  if (error?.code === 'coordinator-lost') return faults.length > 0
+  return (
+    faults.some(({ isMild }) => !isMild) || faults.filter(({ kind }) => kind !== 'close-client').length > 1
+  )
+}

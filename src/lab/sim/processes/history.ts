@@ -1,0 +1,140 @@
+// Records every call that the simulated applications make, and every period in which a fault disturbs them.
+// The checks see nothing else of a run.
+
+import { getOrInsert } from '../../../base/maps.js'
+import type { Millis } from '../../../base/units.js'
+import type { AnyCluster } from '../../../client/api/api.js'
+import type { FaultKind } from './plan.js'
+import type { Thread } from './system/thread.js'
+
+/** An application's process that has opened the cluster. */
+export interface Client {
+  readonly thread: Thread
+  readonly cluster: AnyCluster
+  readonly usesSocket: boolean
+  readonly isPrevious: boolean
+  readonly openedAt: Millis
+  /** When it started to close the cluster, or was killed. Infinity until then. */
+  leftAt: Millis
+}
+
+export interface Request {
+  /** The workload, which has one bucket or cache. */
+  readonly space: string
+  readonly name: string
+  readonly key: string
+  /** The ID of the value that the call writes, or `nothing` if it removes one. */
+  readonly writes?: number | undefined
+  /** The documented limit of the call's duration. The default is the cluster's `timeout`. */
+  readonly boundMs?: Millis | undefined
+  /** The codes with which the call may fail even without a fault. */
+  readonly mayFailWith?: readonly string[] | undefined
+}
+
+/** The ID of a missing value. */
+export const nothing = 0
+
+export interface Call extends Request {
+  readonly client: Client
+  /** The position of the call's start among all starts and ends. */
+  readonly start: number
+  /** Likewise for its end. Infinity while it is open. */
+  end: number
+  readonly startedAt: Millis
+  endedAt: Millis
+  /** For how long the call's own thread was paused meanwhile. */
+  pausedMs: Millis
+  outcome: 'open' | 'ok' | 'refused' | 'indeterminate'
+  error?: Error & { readonly code?: string }
+  /** The IDs of the values that a read has returned, or a number that the call has returned. */
+  found?: readonly number[] | undefined
+}
+
+export interface Disturbance {
+  readonly kind: FaultKind | 'overload'
+  readonly from: Millis
+  until: Millis
+  /** Whether calls must succeed nevertheless. */
+  readonly isMild: boolean
+  readonly client?: Client | undefined
+}
+
+/** The time that the cluster gets to recover after a fault has ended. */
+export const recoveryMs: Millis = 4_000
+
+export class History {
+  readonly calls: Call[] = []
+  readonly clients: Client[] = []
+  readonly disturbances: Disturbance[] = []
+  private moment = 0
+  private lastId = nothing
+
+  constructor(private readonly onEnded: (call: Call) => void) {}
+
+  tick(): number {
+    return ++this.moment
+  }
+
+  newId(): number {
+    return ++this.lastId
+  }
+
+  /** Makes a call, and resolves to its record however it ends. `act` returns what a read has found. */
+  async record(client: Client, request: Request, act: (call: Call) => unknown): Promise<Call> {
+    const { system, pausedMs } = client.thread
+    const call: Call = {
+      space: request.space,
+      name: request.name,
+      key: request.key,
+      writes: request.writes,
+      boundMs: request.boundMs,
+      mayFailWith: request.mayFailWith,
+      client,
+      start: this.tick(),
+      end: Number.POSITIVE_INFINITY,
+      startedAt: system.now,
+      endedAt: Number.POSITIVE_INFINITY,
+      pausedMs: 0,
+      outcome: 'open',
+      found: undefined,
+    }
+    this.calls.push(call)
+    try {
+      const found = await act(call)
+      if (Array.isArray(found)) call.found = found
+      call.outcome = 'ok'
+    } catch (error) {
+      call.error = error as Error
+      call.outcome = (error as { outcome?: string }).outcome === 'refused' ? 'refused' : 'indeterminate'
+    }
+    call.end = this.tick()
+    call.endedAt = system.now
+    call.pausedMs = client.thread.pausedMs - pausedMs
+    this.onEnded(call)
+    return call
+  }
+
+  /** Returns the calls of one workload by key, each list in the order of their starts. */
+  byKey(space: string): Map<string, Call[]> {
+    const lists = new Map<string, Call[]>()
+    for (const call of this.calls) if (call.space === space) getOrInsert(lists, call.key, () => []).push(call)
+    return lists
+  }
+
+  /** Returns the disturbances from which the cluster may not have recovered during this period. */
+  during(from: Millis, until: Millis): Disturbance[] {
+    return this.disturbances.filter((each) => each.from <= until && from <= each.until + recoveryMs)
+  }
+
+  isCalm({ startedAt, endedAt }: Call): boolean {
+    return this.during(startedAt, endedAt).length === 0
+  }
+}
+
+export function describe(call: Call): string {
+  const { client, space, name, key, writes, startedAt, endedAt, outcome, error, found } = call
+  const took = outcome === 'open' ? '' : ` for ${(endedAt - startedAt).toFixed(1)} ms`
+  const result = error ? `${outcome} ${error.code ?? error.message}` : found ? `[${found}]` : outcome
+  const value = writes ? `, ${writes}` : ''
+  return `${client.thread.name} ${space}.${name}(${key}${value}) at ${startedAt.toFixed(1)}${took}: ${result}`
+}

@@ -1,0 +1,171 @@
+// Runs one seed of the simulation of processes: the unchanged library in a holder and several application
+// processes, which call its public API while faults strike. A run has four phases: the processes open the
+// cluster, they work under faults, they work again after the cluster has recovered, and they read everything.
+//
+// To add a fault, name it in plan.ts and inject it in nemesis.ts. To add a call or a check, extend a file in
+// workloads/. If the library needs more of Node.js, add it to system/environment.ts.
+
+import { createHash } from 'node:crypto'
+import { fileURLToPath } from 'node:url'
+import { seededRandom } from '../../../base/random.js'
+import type { Millis } from '../../../base/units.js'
+import type { Violation } from '../checks.js'
+import { checkCalls, type Fail } from './check-calls.js'
+import { Clients, type Programs } from './clients.js'
+import { type Client, describe, History, recoveryMs } from './history.js'
+import { Nemesis } from './nemesis.js'
+import { perform } from './perform.js'
+import { aftermathMs, type Operation, type Plan, planOf, type Selection, type WorkloadName } from './plan.js'
+import { loadProgram } from './system/load-program.js'
+import { System } from './system/system.js'
+import type { Workload } from './workloads/workload.js'
+import { createWorkload } from './workloads/workloads.js'
+
+export interface ProcessesOptions extends Selection {
+  /** The real path of the `dist` folder to test. The default is this build. */
+  readonly build?: string | undefined
+  /** The same for another release, which some of the processes run. */
+  readonly previous?: string | undefined
+  readonly trace?: boolean | undefined
+}
+
+export interface ProcessesOutcome {
+  /** The first violation of each check. */
+  readonly violations: readonly Violation<string>[]
+  readonly virtualMs: Millis
+  readonly faults: ReadonlyMap<string, number>
+  /** The number of calls by outcome. */
+  readonly outcomes: Readonly<Record<string, number>>
+  /** Covers the time and the thread of every event, and the result of every call. */
+  readonly digest: string
+  readonly lines: readonly string[]
+}
+
+const ownBuild = fileURLToPath(new URL('../../..', import.meta.url))
+/** Longer than any call may take. */
+const phaseMsMax: Millis = 140_000
+
+/** Only one run at a time can be in progress in a thread. */
+export async function runProcesses(seed: number, options: ProcessesOptions = {}): Promise<ProcessesOutcome> {
+  const current = await loadProgram(options.build ?? ownBuild, 'current')
+  const previous =
+    options.previous === undefined ? undefined : await loadProgram(options.previous, 'previous')
+  const run = new Run(planOf(seed, options), { current, previous }, options.trace === true)
+  try {
+    return await run.complete()
+  } finally {
+    run.system.close()
+  }
+}
+
+class Run {
+  readonly system: System
+  private readonly history: History
+  private readonly clients: Clients
+  private readonly nemesis: Nemesis
+  private readonly workloads: ReadonlyMap<WorkloadName, Workload>
+  private readonly lines: string[] = []
+  private readonly violations: Violation<string>[] = []
+  /** The number of operations that are running in live threads. */
+  private running = 0
+
+  constructor(
+    private readonly plan: Plan,
+    programs: Programs,
+    isTraced: boolean,
+  ) {
+    const note = (text: string) => {
+      if (isTraced) this.lines.push(`${this.system.now.toFixed(1)} ${text.replaceAll(this.system.dir, '')}`)
+    }
+    this.system = new System(plan.seed, plan.diskMs, note)
+    this.history = new History((call) => isTraced && note(describe(call)))
+    const context = { plan, history: this.history, fail: this.fail }
+    this.workloads = new Map(plan.workloads.map((name) => [name, createWorkload(name, context)]))
+    this.clients = new Clients(this.system, plan, programs, this.history, (client) => {
+      for (const workload of this.workloads.values()) workload.open?.(client)
+    })
+    this.nemesis = new Nemesis(this.system, plan, this.history, this.clients)
+    note(`cluster ${JSON.stringify(plan.options)}, with disks that take ${plan.diskMs} ms`)
+    for (const [name, { settings }] of this.workloads) note(`${name} ${JSON.stringify(settings)}`)
+  }
+
+  private readonly fail: Fail = (check, ...evidence) => {
+    if (this.violations.some((known) => known.check === check)) return
+    const text = evidence.map((each) => (typeof each === 'string' ? each : describe(each))).join('; ')
+    const last = evidence.findLast((each) => typeof each !== 'string')
+    this.violations.push({ check, at: Math.min(this.system.now, last?.endedAt ?? this.system.now), text })
+  }
+
+  async complete(): Promise<ProcessesOutcome> {
+    const { system, history, plan, fail } = this
+    const isComplete = await this.runPhases()
+    for (const crash of system.crashes) fail('an error is uncaught', crash)
+    if (system.crashes.length === 0) checkCalls(history, plan, fail)
+    for (const { from, until, text } of this.clients.failedOpens)
+      if (history.during(from, until).every(({ isMild }) => isMild)) fail('the cluster does not open', text)
+    if (isComplete) for (const workload of this.workloads.values()) workload.check()
+    const outcomes: Record<string, number> = { ok: 0, refused: 0, indeterminate: 0, open: 0 }
+    const hash = createHash('sha256').update(String(system.eventHash))
+    for (const { outcome, end, found } of history.calls) {
+      outcomes[outcome] = (outcomes[outcome] ?? 0) + 1
+      hash.update(`${outcome} ${end} ${found}`)
+    }
+    const { violations, lines, nemesis } = this
+    const digest = hash.digest('hex').slice(0, 16)
+    system.note(`digest ${digest}`)
+    return { violations, lines, outcomes, digest, faults: nemesis.counts, virtualMs: system.now }
+  }
+
+  /** Returns whether the run has reached its end. */
+  private async runPhases(): Promise<boolean> {
+    const { system, plan, clients, nemesis } = this
+    for (const slot of plan.clients.keys()) clients.start(slot)
+    if (!(await this.until('the cluster does not open', () => clients.areAllOpen))) return false
+    nemesis.start()
+    if (!(await this.work(0, plan.stormMs))) return false
+    const hasRecovered = () => system.now > nemesis.endsAt + recoveryMs
+    if (!(await this.until('the cluster does not recover', hasRecovered))) return false
+    if (!(await this.work(plan.stormMs, aftermathMs))) return false
+    if (!(await this.until('the cluster does not recover', hasRecovered))) return false
+    for (const [slot, client] of clients.slots.entries())
+      for (const workload of this.workloads.values())
+        this.launch(client, (open) => workload.finish(open, slot === 0))
+    return this.until('a call never settles', () => this.running === 0)
+  }
+
+  private async until(check: string, isDone: () => boolean): Promise<boolean> {
+    const { system, history } = this
+    await system.runUntil(isDone, phaseMsMax)
+    if (system.crashes.length > 0) return false
+    if (isDone()) return true
+    const open = history.calls.find(({ outcome, client }) => outcome === 'open' && !client.thread.isDead)
+    const fault = history.disturbances.find(({ until }) => until > system.now)
+    this.fail(check, open ?? `${fault?.kind ?? 'the phase'} has not ended after ${phaseMsMax} ms`)
+    return false
+  }
+
+  /** Performs the operations of one period of the plan, and waits for them. */
+  private work(from: Millis, ms: Millis): Promise<boolean> {
+    const { system, plan, history } = this
+    const end = system.now + ms
+    const start = (operation: Operation) => {
+      const workload = this.workloads.get(operation.workload) as Workload
+      const random = seededRandom(plan.seed, 1_000 + operation.index)
+      const context = { plan, history, workload, random }
+      this.launch(this.clients.slots[operation.client], (client) => perform(operation, client, context))
+    }
+    for (const operation of plan.operations)
+      if (operation.at >= from && operation.at < from + ms)
+        system.timeline.schedule(operation.at - from, () => start(operation))
+    return this.until('a call never settles', () => system.now >= end && this.running === 0)
+  }
+
+  private launch(client: Client | undefined, work: (client: Client) => Promise<void>): void {
+    if (client === undefined) return
+    const { thread } = client
+    const end = () => thread.atExit.delete(end) && this.running--
+    this.running++
+    thread.atExit.add(end)
+    thread.post(0, () => void work(client).then(end))
+  }
+}

@@ -1,0 +1,46 @@
+// Checks the calls for one key of a cache or a last-write-wins bucket: no read is older than a write that had
+// returned, and one thread's writes take effect in call order.
+//
+// Invariant: a write that has not been acknowledged may take effect at any later time, unless it was refused.
+
+import type { Fail } from '../check-calls.js'
+import { type Call, nothing } from '../history.js'
+
+/** Whether the first write has certainly taken effect before the second. */
+export function precedes(first: Call, second: Call): boolean {
+  if (first.outcome !== 'ok') return false
+  if (first.end < second.start) return true
+  // Loaders and calls that affect many keys are outside the order of a thread's calls.
+  const isOrdered = (call: Call) => !/^(load|clear|invalidate)$/.test(call.name)
+  return first.client === second.client && first.start < second.start && isOrdered(first) && isOrdered(second)
+}
+
+export interface RegisterRules {
+  /** Whether the read is guaranteed to see this write, which had returned before the read started. */
+  mustSee(read: Call, write: Call): boolean
+  /** Whether a key may lose its value without a write. */
+  readonly isCache: boolean
+}
+
+export function checkRegister(calls: readonly Call[], rules: RegisterRules, fail: Fail): void {
+  const writes = calls.filter(({ writes }) => writes !== undefined)
+  const replacing = writes.filter(({ outcome, name }) => outcome === 'ok' && name !== 'load').reverse()
+  for (const read of calls) {
+    const id = read.found?.[0]
+    if (id === undefined || (id === nothing && rules.isCache)) continue
+    const sources = writes.filter((write) => write.writes === id && write.start < read.end)
+    const possible = sources.filter(({ outcome }) => outcome !== 'refused').reverse()
+    if (id !== nothing && possible.length === 0) {
+      fail(sources.length > 0 ? 'a refused write is seen' : 'a value was never written', ...sources, read)
+      continue
+    }
+    const seen = replacing.filter((write) => write.end < read.start && rules.mustSee(read, write))
+    const successorOf = (source: Call) => seen.find((write) => precedes(source, write))
+    if (seen.length === 0 || possible.some((source) => successorOf(source) === undefined)) continue
+    const [source] = possible
+    const later = (source && successorOf(source)) ?? (seen[0] as Call)
+    const isReordered = source !== undefined && source.end > later.start
+    const check = isReordered ? 'writes take effect out of call order' : 'a read is older than a write'
+    fail(check, ...possible.slice(0, 1), later, read)
+  }
+}

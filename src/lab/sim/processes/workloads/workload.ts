@@ -1,0 +1,87 @@
+// What all workloads have in common. A workload calls one feature through the public API, and checks the
+// recorded calls against that feature's guarantees.
+
+import type { Random } from '../../../../base/random.js'
+import type { Fail } from '../check-calls.js'
+import { type Client, type History, nothing } from '../history.js'
+import { type Plan, type Shape, swarm } from '../plan.js'
+
+export interface Step {
+  readonly client: Client
+  readonly key: string
+  readonly random: Random
+  readonly valueBytes: number
+}
+
+/** Makes one or a few calls. It never rejects, because the history records the errors. */
+export type Action = (step: Step) => Promise<unknown>
+
+export interface Workload {
+  /** The options that the seed has chosen, for the trace. */
+  readonly settings: object
+  /** An action appears once for each unit of its weight. */
+  readonly actions: readonly Action[]
+  /** Limits the length of operations, where the check or the feature cannot take long ones. */
+  readonly callsMax?: Readonly<Partial<Record<Shape, number>>>
+  readonly read: Action
+  /** Called in each process once it has opened the cluster. */
+  open?(client: Client): void
+  /** Reads the final state. Only the first process reads the keys of bursts. */
+  finish(client: Client, isFirst: boolean): Promise<void>
+  check(): void
+}
+
+export interface WorkloadContext {
+  readonly space: string
+  readonly plan: Plan
+  readonly history: History
+  readonly random: Random
+  readonly fail: Fail
+}
+
+/** Returns the first action and a random subset of the others, each repeated by its weight. */
+export function chooseActions(random: Random, table: readonly (readonly [number, Action])[]): Action[] {
+  const chosen = swarm(random, table, (row) => (row === table[0] ? 1 : 0.6))
+  return chosen.flatMap(([weight, action]) => Array.from({ length: weight }, () => action))
+}
+
+export const keyPrefix = 'key-'
+
+export function keyName(number: number): string {
+  return keyPrefix + number
+}
+
+const readsAtOnce = 50
+
+/** Reads the keys that the workload has used. */
+export async function readAll(
+  { history, space, random }: WorkloadContext,
+  client: Client,
+  isFirst: boolean,
+  read: Action,
+): Promise<void> {
+  const keys = [...history.byKey(space).keys()].filter((key) => isFirst || key.startsWith(keyPrefix))
+  for (let at = 0; at < keys.length; at += readsAtOnce) {
+    const part = keys.slice(at, at + readsAtOnce)
+    await Promise.all(part.map((key) => read({ client, key, random, valueBytes: 0 })))
+  }
+}
+
+/** A stored value. Its ID is unique within a run, and its padding can be verified. */
+export interface Value {
+  readonly id: number
+  readonly bytes: number
+  readonly padding: string
+}
+
+/** The ID that a corrupt value reads as. No call writes it. */
+const corrupt = -1
+
+export function createValue(id: number, bytes: number): Value {
+  return { id, bytes, padding: String(id % 10).repeat(bytes) }
+}
+
+export function idOf(value: Value | undefined): number {
+  if (value === undefined) return nothing
+  return value.padding === createValue(value.id, value.bytes).padding ? value.id : corrupt
+}

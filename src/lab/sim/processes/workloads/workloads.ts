@@ -1,0 +1,27 @@
+// The table of the workloads that a plan can name.
+
+import { seededRandom } from '../../../../base/random.js'
+import type { WorkloadName } from '../plan.js'
+import { BucketWorkload } from './bucket.js'
+import { CacheWorkload } from './cache.js'
+import { CounterWorkload } from './counters.js'
+import { ExactWorkload } from './exact.js'
+import { ListWorkload } from './lists.js'
+import { LockWorkload } from './locks.js'
+import type { Workload, WorkloadContext } from './workload.js'
+
+const workloads: Record<WorkloadName, (context: WorkloadContext) => Workload> = {
+  cache: (context) => new CacheWorkload(context, 'process'),
+  'kept-cache': (context) => new CacheWorkload(context, 'restart'),
+  'last-write-wins': (context) => new BucketWorkload(context, 'last-write-wins'),
+  siblings: (context) => new BucketWorkload(context, 'siblings'),
+  exact: (context) => new ExactWorkload(context),
+  lists: (context) => new ListWorkload(context),
+  counters: (context) => new CounterWorkload(context),
+  locks: (context) => new LockWorkload(context),
+}
+
+export function createWorkload(name: WorkloadName, run: Omit<WorkloadContext, 'space' | 'random'>): Workload {
+  const random = seededRandom(run.plan.seed, 100 + Object.keys(workloads).indexOf(name))
+  return workloads[name]({ ...run, space: name, random })
+}
