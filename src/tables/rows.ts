@@ -1,5 +1,5 @@
 // Splits CSV (RFC 4180, with any separator) into rows of cells, for imports and trace files. A quoted cell
-// may contain separators, line breaks and doubled quotes. LF, CR LF, CR and CR CR LF all end a row; Python on
+// may contain separators, line breaks and escaped quotes. LF, CR LF, CR and CR CR LF all end a row; Python on
 // Windows writes the last of these.
 //
 // Cells are binary strings with one character per UTF-8 byte, so that an invalid byte is found in its row.
@@ -19,13 +19,18 @@ export interface CsvRow {
   readonly error?: string
   /** True if a cell of the row starts with a quote that was read as syntax. */
   readonly isQuoted?: boolean
+  /** The row as the file has it. The text of an oversized row is incomplete. */
+  readonly text?: string
 }
 
 /** A space stands for any run of spaces and tabs. With undefined, each line is a single cell. */
 export type Separator = '\t' | ';' | ',' | '|' | ' ' | undefined
 
-/** With `none`, a quote is an ordinary character, and every line is a row. */
-export const quotings = ['double', 'none'] as const
+/**
+ * With `double`, a quoted cell doubles its quotes. With `backslash`, every cell has a backslash before each
+ * quote and backslash. With `none`, a quote is an ordinary character, and every line is a row.
+ */
+export const quotings = ['double', 'backslash', 'none'] as const
 export type Quotes = (typeof quotings)[number]
 
 export interface Layout {
@@ -40,6 +45,7 @@ export interface Layout {
 
 const lineBreaks = /\r{0,2}\n|\r/g
 const quoteCode = 34
+const escapes = /\\(["\\])/g
 
 export class RowParser {
   private line = 0
@@ -50,9 +56,11 @@ export class RowParser {
   private heldBack = ''
   private rowLine = 0
   private rowBytes = 0
+  /** The lines of the current row, up to the limit on its size. */
+  private rowText = ''
   private isQuoted = false
   private cells: string[] = []
-  /** The parts of a quoted cell that is still open, with their quotes still doubled. */
+  /** The parts of a quoted cell that is still open, with their quotes still escaped. */
   private quoted: string[] | undefined
 
   constructor(private readonly layout: Layout) {}
@@ -99,18 +107,25 @@ export class RowParser {
     if (this.quoted === undefined) {
       this.rowLine = this.line
       this.rowBytes = 0
+      this.rowText = ''
       this.isQuoted = false
     }
     this.rowBytes += partialBytes
+    if (this.rowBytes <= layout.rowBytesMax) this.rowText += text
     if (partialBytes > layout.rowBytesMax) this.failAsTooLarge(rows)
-    else if (this.quoted === undefined && (layout.quotes === 'none' || !text.includes('"'))) {
+    else if (this.quoted === undefined && isPlain(text, layout)) {
       const cells = plainCells(text, layout)
-      if (cells.some((cell) => trimmed(cell) !== '')) rows.push({ line: this.line, cells })
-    } else if (!this.parseCells(text)) this.fail('text follows the closing quote of a cell', rows)
+      if (cells.some((cell) => trimmed(cell) !== '')) rows.push({ line: this.line, cells, text })
+    } else this.parseLine(text, lineBreak, rows)
+  }
+
+  private parseLine(text: string, lineBreak: string, rows: CsvRow[]): void {
+    const error = this.parseCells(text)
+    if (error !== undefined) this.fail(error, rows)
     else if (this.quoted !== undefined) this.continueCell(lineBreak)
-    else if (this.rowBytes > layout.rowBytesMax) this.failAsTooLarge(rows)
+    else if (this.rowBytes > this.layout.rowBytesMax) this.failAsTooLarge(rows)
     else {
-      rows.push({ line: this.rowLine, cells: this.cells, isQuoted: this.isQuoted })
+      rows.push({ line: this.rowLine, cells: this.cells, isQuoted: this.isQuoted, text: this.rowText })
       this.cells = []
     }
   }
@@ -118,16 +133,19 @@ export class RowParser {
   /** An oversized row is parsed to its end but not kept, so that its lines are not mistaken for rows. */
   private continueCell(lineBreak: string): void {
     this.rowBytes += lineBreak.length
-    if (this.rowBytes <= this.layout.rowBytesMax) this.quoted?.push(lineBreak)
-    else {
+    if (this.rowBytes <= this.layout.rowBytesMax) {
+      this.quoted?.push(lineBreak)
+      this.rowText += lineBreak
+    } else {
       this.cells = []
       this.quoted = []
     }
   }
 
-  /** Adds the cells of one line to the current row. Returns false if text follows a closing quote. */
-  private parseCells(text: string): boolean {
-    const { separator } = this.layout
+  /** Adds the cells of one line to the current row. Returns the reason if the line is malformed. */
+  private parseCells(text: string): string | undefined {
+    const { separator, quotes } = this.layout
+    const hasEscapes = quotes === 'backslash'
     for (let at = 0; at <= text.length; at++) {
       if (this.quoted === undefined) {
         const from = at
@@ -135,22 +153,26 @@ export class RowParser {
         if (separator === ' ' && at >= text.length) break
         if (text.charCodeAt(at) !== quoteCode) {
           at = endOfCell(text, at, separator)
-          this.cells.push(bareCell(text.slice(from, at), this.layout))
+          const cell = bareCell(text.slice(from, at), this.layout)
+          if (hasEscapes && unescapedQuote(cell, 0) >= 0)
+            return 'a quote inside a cell has no backslash before it'
+          this.cells.push(hasEscapes ? cell.replace(escapes, '$1') : cell)
           continue
         }
         this.quoted = []
         this.isQuoted = true
         at++
       }
-      const quote = closingQuote(text, at)
+      const quote = hasEscapes ? unescapedQuote(text, at) : closingQuote(text, at)
       this.quoted.push(text.slice(at, quote < 0 ? text.length : quote))
       if (quote < 0) break
-      this.cells.push(this.quoted.join('').replaceAll('""', '"'))
+      const cell = this.quoted.join('')
+      this.cells.push(hasEscapes ? cell.replace(escapes, '$1') : cell.replaceAll('""', '"'))
       this.quoted = undefined
       at = endOfCell(text, quote + 1, separator)
-      if (trimmed(text.slice(quote + 1, at)) !== '') return false
+      if (trimmed(text.slice(quote + 1, at)) !== '') return 'text follows the closing quote of a cell'
     }
-    return true
+    return undefined
   }
 
   private failAsTooLarge(rows: CsvRow[]): void {
@@ -159,10 +181,25 @@ export class RowParser {
 
   private fail(reason: string, rows: CsvRow[]): void {
     const extent = this.line > this.rowLine ? ` (the row extends to line ${this.line})` : ''
-    rows.push({ line: this.rowLine, cells: [], error: reason + extent, isQuoted: this.isQuoted })
+    const { rowLine: line, isQuoted, rowText: text } = this
+    rows.push({ line, cells: [], error: reason + extent, isQuoted, text })
     this.cells = []
     this.quoted = undefined
   }
+}
+
+/** Whether a line that starts a row can simply be split at its separators. */
+function isPlain(text: string, { quotes }: Layout): boolean {
+  return quotes === 'none' || !(text.includes('"') || (quotes === 'backslash' && text.includes('\\')))
+}
+
+/** The first quote from `from` on that no backslash escapes, or -1. */
+function unescapedQuote(text: string, from: number): number {
+  for (let at = from; at < text.length; at++) {
+    if (text[at] === '"') return at
+    if (text[at] === '\\') at++
+  }
+  return -1
 }
 
 /** The first quote from `from` on that is not doubled, or -1. */

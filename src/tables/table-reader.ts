@@ -4,11 +4,13 @@
 // mention. A stray quote never joins rows without an error or a note, wherever it is in the file.
 
 import { describe } from '../client/arguments/keys.js'
+import { BackslashCheck } from './backslashes.js'
 import { type CsvRow, RowParser } from './rows.js'
 import { mayBeUnquoted, misfitOf, repeatsHeader, type Table, type TableRules } from './table.js'
 
 export class TableReader {
   private readonly option: TableRules['option']
+  private readonly backslashes: BackslashCheck
   private repeatedHeaders = 0
   /** The first accepted row whose quotes might have been data. */
   private doubtfulLine: number | undefined
@@ -18,6 +20,7 @@ export class TableReader {
     { option }: TableRules,
   ) {
     this.option = option
+    this.backslashes = new BackslashCheck(table, option)
   }
 
   /** Yields the data rows of each chunk. A row that does not fit the table has an `error`. */
@@ -33,6 +36,7 @@ export class TableReader {
     const layout = [
       separator === undefined ? 'one column' : `separator ${describe(separator)}`,
       ...(quotes === 'none' ? ['no quoting'] : []),
+      ...(quotes === 'backslash' ? ['backslash escapes'] : []),
       header === undefined ? 'no header' : `header on line ${header.line}`,
     ]
     const notes = [`Read as CSV: ${[...layout, ...choices].join(', ')}`]
@@ -40,7 +44,7 @@ export class TableReader {
     if (this.repeatedHeaders > 0) notes.push(`Repeated headers skipped: ${this.repeatedHeaders}`)
     if (this.doubtfulLine !== undefined)
       notes.push(`Quotes were taken to enclose a cell, as on line ${this.doubtfulLine}. ${this.quotesAdvice}`)
-    return notes
+    return [...notes, ...this.backslashes.notes]
   }
 
   private get quotesAdvice(): string {
@@ -56,7 +60,12 @@ export class TableReader {
       else {
         const error =
           row.isQuoted && table.quotes === undefined ? this.checkQuoted(row) : misfitOf(row, table)
-        data.push(error === undefined ? row : { line: row.line, cells: [], error })
+        if (error === undefined) this.backslashes.accepted(row)
+        data.push(
+          error === undefined
+            ? row
+            : { line: row.line, cells: [], error: this.backslashes.refused(row, error) },
+        )
       }
     }
     return data

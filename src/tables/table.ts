@@ -57,6 +57,8 @@ export interface Table extends Layout {
   readonly firstLine: number
   /** The data rows of the sample. */
   readonly data: readonly CsvRow[]
+  /** False if `quotes` was detected, or is not known. */
+  readonly isQuotingGiven: boolean
 }
 
 export const separators = [',', ';', '\t', '|'] as const
@@ -100,7 +102,7 @@ function candidatesOf(sample: Sample, options: LayoutOptions, rules: TableRules)
       const data = below.filter((row) => !repeatsHeader(row, { header, names }))
       const firstLine = ((header ?? rows[titles - 1])?.line ?? (sample.declared === undefined ? 0 : 1)) + 1
       const table = { ...layout, header, names, titles, index: indexOf(names, data), firstLine, data }
-      return withQuoting(table, sample)
+      return withQuoting({ ...table, isQuotingGiven: options.quotes !== undefined }, sample)
     }),
   )
 }
@@ -246,7 +248,17 @@ function choose(all: readonly Table[], rules: TableRules): Table {
     fit === 0
       ? `no separator splits the rows into ${best.names.length} columns: check ${rules.option('columns')}`
       : `both ${both} fit as the separator: choose one with ${rules.option('separator')}`
-  throw rules.fault(best.header?.line ?? best.data[0]?.line, reason)
+  const advice = best.data.some((row) => mayBeEscaped(row, best)) ? `. ${backslashAdvice(rules.option)}` : ''
+  throw rules.fault(best.header?.line ?? best.data[0]?.line, reason + advice)
+}
+
+/** Whether a backslash may escape a quote in this row. Only the user can tell, so it is never assumed. */
+export function mayBeEscaped({ text = '' }: CsvRow, { isQuotingGiven }: Table): boolean {
+  return !isQuotingGiven && text.includes('\\"') && text.replaceAll('\\\\', '').includes('\\"')
+}
+
+export function backslashAdvice(option: TableRules['option']): string {
+  return `If the file escapes quotes with a backslash, as Cassandra does, add ${option('quotes', 'backslash')}`
 }
 
 export function twoHeaders(a: CsvRow, b: CsvRow, { fault, option }: TableRules): Error {

@@ -57,7 +57,7 @@ const fileOptions: readonly Option[] = [
   {
     name: 'quotes',
     value: 'MODE',
-    help: 'double, or none if quotes are part of the data',
+    help: 'double (""), backslash (\\"), or none if quotes are part of the data',
     default: 'detected',
   },
   {
