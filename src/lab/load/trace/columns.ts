@@ -1,5 +1,6 @@
 // Decides how a trace uses its columns. The user's list comes first, then the names in the header,
-// and then the contents of the cells. The layout itself is detected as for an import.
+// and then the contents of the cells. The layout itself is detected as for an import, unless the file is a
+// W3C log.
 //
 // Invariant: if two columns have an equal claim to a role, the file is refused.
 
@@ -24,9 +25,10 @@ import { optionError } from '../option-error.js'
 import { inferColumns, kindOf } from './infer-columns.js'
 import { refuseLog } from './logs.js'
 import { type Columns, columnsAdvice, type Role, roles } from './requests.js'
+import { W3cReader } from './w3c.js'
 
 export interface TraceTable {
-  readonly reader: TableReader
+  readonly reader: Pick<TableReader, 'rows' | 'notes'>
   readonly columns: Columns
   /** Describes the columns for the user. */
   readonly choices: readonly string[]
@@ -42,6 +44,7 @@ const headerNames: Readonly<Record<Role, readonly (readonly string[])[]>> = {
     ['object', 'obj', 'objectid', 'objid', 'keyid'],
     ['id', 'path', 'url', 'uri'],
     ['requesturi', 'requesturl', 'csuristem'],
+    ['csuri', 'csuripath'],
   ],
   size: [
     ['valuesize', 'valuebytes'],
@@ -71,6 +74,9 @@ export function detectTrace(
 ): TraceTable {
   const listed = list === undefined ? undefined : parseList(list)
   const rules = rulesOf(listed, fault)
+  // A single column stands for the whole line, whatever the format.
+  const log = listed?.length === 1 ? undefined : W3cReader.detect(sample, options, rules)
+  if (log !== undefined) return traceOfLog(log, listed, fault)
   const table = detectTable(sample, options, rules)
   if (table === undefined)
     throw fault(options.header || undefined, 'no table starts here: check header= and separator=')
@@ -81,13 +87,27 @@ export function detectTrace(
     : header
       ? columnsOfHeader(header, fault)
       : columnsOfCells(table, fault)
-  const choices = roles.flatMap((role) => {
+  return { reader: new TableReader(table, rules), columns, choices: choicesOf(columns, header) }
+}
+
+function traceOfLog(reader: W3cReader, listed: readonly string[] | undefined, fault: Fault): TraceTable {
+  const { fields } = reader
+  if (listed !== undefined && listed.length !== fields.cells.length)
+    throw fault(
+      fields.line,
+      `#Fields names ${fields.cells.length} fields, but columns= names ${listed.length}`,
+    )
+  const columns = listed ? withMethods(columnsOfList(listed), fields) : columnsOfHeader(fields, fault)
+  return { reader, columns, choices: choicesOf(columns, fields) }
+}
+
+function choicesOf(columns: Columns, header: CsvRow | undefined): string[] {
+  return roles.flatMap((role) => {
     const at = columns[role]
     if (at === undefined) return []
     const name = header?.cells[at]
     return `${role} column ${name ? shown(name) : at + 1}`
   })
-  return { reader: new TableReader(table, rules), columns, choices }
 }
 
 function rulesOf(listed: readonly string[] | undefined, fault: Fault): TableRules {
@@ -184,6 +204,10 @@ function columnsOfHeader(header: CsvRow, fault: Fault): Columns {
       `none of ${cells.slice(0, 12).map(shown).join(', ')} is a known name for the key: ${columnsAdvice}`,
     )
   })
+  return withMethods(columns, header)
+}
+
+function withMethods(columns: Columns, { cells }: CsvRow): Columns {
   const hasMethods = httpMethodNames.includes(plainName(cells[columns.operation ?? -1] ?? ''))
   return hasMethods ? { ...columns, hasMethods } : columns
 }
