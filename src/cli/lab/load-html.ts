@@ -4,12 +4,14 @@
 
 import { readFileSync } from 'node:fs'
 import { printable } from '../../base/printable.js'
-import type { LoadReport } from '../../lab/load/report.js'
+import { outcomes } from '../../lab/load/outcomes.js'
+import type { LoadReport, Outcome, OutcomeTimes } from '../../lab/load/report.js'
 import { escaped, htmlPage, htmlTable, picture } from '../../monitor/charts/html.js'
 import { UsageError } from '../terminal/arguments.js'
+import { conclusionsOf } from './load-conclusion.js'
 import { letterOf } from './load-labels.js'
 import { eventsOf, plotsOf } from './load-plots.js'
-import { percent, perSecond } from './load-progress.js'
+import { percent, perSecond, preciseMilliseconds } from './load-progress.js'
 import {
   comparableLatencies,
   failedOrUnsent,
@@ -17,6 +19,7 @@ import {
   notesOf,
   operationTable,
   payloadTable,
+  serviceTimeTable,
   settingLines,
   stepTable,
   targetLines,
@@ -32,6 +35,7 @@ export function renderHtml(reports: readonly LoadReport[], origin: string): stri
   const events = eventsOf(reports).map((event, at) => `(${at + 1}) ${event.text}`)
   const content = [
     `<p class="quiet">${text(origin)}</p>`,
+    ...conclusionsOf(reports).map((conclusion) => `<p>${text(conclusion.text)}</p>`),
     ...reports.map((report, run) => {
       const lines = [`<strong>${nameOf(report, run)}</strong>`, ...verdictLines(report).map(text)]
       return `<p class="verdict${report.verdict === 'passed' ? '' : ' not'}">${lines.join('<br>')}</p>`
@@ -53,9 +57,22 @@ type Metric = readonly [
   format: (value: number) => string,
 ]
 
+const outcomeNames: Readonly<Record<Outcome, string>> = { hit: 'Hits', miss: 'Misses', write: 'Writes' }
+
+function outcomeMetrics(field: keyof OutcomeTimes, name: string): Metric[] {
+  return outcomes.map((outcome) => [
+    `${outcomeNames[outcome]}: p50 ${name} (ms)`,
+    (report) => report.outcomes?.[outcome][field].p50 || undefined,
+    preciseMilliseconds,
+  ])
+}
+
 const metrics: readonly Metric[] = [
   ['Highest rate within the SLA', ({ search }) => search?.rate, perSecond],
+  ...outcomeMetrics('serviceTime', 'service time'),
+  ...outcomeMetrics('latency', 'latency'),
   ['Operations per second', (report) => report.perSecond, perSecond],
+  ['p50 service time (ms)', ({ serviceTimes }) => serviceTimes?.all.p50 || undefined, preciseMilliseconds],
   ['p50 latency (ms)', (report) => comparableLatencies(report, 'all').p50, latencyCell],
   ['p99 latency (ms)', (report) => comparableLatencies(report, 'all').p99, latencyCell],
   ['p99.9 latency (ms)', (report) => comparableLatencies(report, 'all').p999, latencyCell],
@@ -96,8 +113,8 @@ function details(report: LoadReport): string {
   return [
     ...(target === '' ? [] : [`<p class="quiet">${target}</p>`]),
     ...settingLines(report).map((line) => `<p class="quiet">${text(line)}</p>`),
-    ...[operationTable(report), payloadTable(report), stepTable(report)].flatMap(({ titles, rows }) =>
-      rows.length === 0 ? [] : htmlTable(titles, rows),
+    ...[operationTable(report), serviceTimeTable(report), payloadTable(report), stepTable(report)].flatMap(
+      ({ titles, rows }) => (rows.length === 0 ? [] : htmlTable(titles, rows)),
     ),
     `<ul>${[...notesOf(report), ...examples].map((line) => `<li>${text(line)}</li>`).join('')}</ul>`,
   ].join('\n')

@@ -14,6 +14,11 @@ export function milliseconds(ms: number): string {
   return ms.toFixed(ms >= 10 ? 1 : ms >= 1 ? 2 : 3)
 }
 
+/** Keeps three digits for the few microseconds that a cache hit takes. */
+export function preciseMilliseconds(ms: number): string {
+  return ms >= 0.1 ? milliseconds(ms) : ms.toFixed(ms >= 0.01 ? 4 : 5)
+}
+
 export function perSecond(rate: number): string {
   return Math.round(rate).toLocaleString('en-US')
 }

@@ -1,13 +1,14 @@
-// Formats the output of `ringspun load`: the progress display, tables and notes, the verdict, and a CSV
-// file with one row per second.
+// Formats the output of `ringspun load`: the progress display, tables and notes, the verdict, the
+// conclusion of a comparison, and a CSV file with one row per second.
 
 import { formatArrivals } from '../../lab/load/arrivals.js'
 import { persistenceTexts } from '../../lab/load/comparison.js'
 import type { Latencies } from '../../lab/load/measured.js'
 import type { Check, EventReport, LoadReport, ServerReport, Step, Verdict } from '../../lab/load/report.js'
 import { bytes, table } from '../terminal/table.js'
+import { conclusionsOf } from './load-conclusion.js'
 import { labelsOf, letterOf } from './load-labels.js'
-import { milliseconds, percent, perSecond } from './load-progress.js'
+import { milliseconds, percent, perSecond, preciseMilliseconds } from './load-progress.js'
 
 const lineWidth = 100
 const separator = ' · '
@@ -38,7 +39,38 @@ export function render(reports: readonly LoadReport[]): string[] {
   const top = isAlone
     ? table(operationTitles, operationTable(reports[0] as LoadReport).rows)
     : compare(reports)
-  return [...top, ...compareCaches(reports), ...sections]
+  const conclusions = conclusionsOf(reports).flatMap(({ text }) => ['', ...foldText(text)])
+  return [...top, ...serviceTimeLines(reports), ...compareCaches(reports), ...sections, ...conclusions]
+}
+
+function serviceTimeLines(reports: readonly LoadReport[]): string[] {
+  const tables = reports.map(serviceTimeTable)
+  const first = tables.find(({ rows }) => rows.length > 0)
+  if (first === undefined) return []
+  if (reports.length === 1) return ['', ...table(first.titles, first.rows)]
+  const [title, ...labels] = labelColumn(reports)
+  const all = tables.flatMap(({ rows }, run) => rows.map((row) => [labels[run] as string, ...row]))
+  return ['', ...table([title, ...first.titles], all)]
+}
+
+/**
+ * Shows the service times beside the latencies: for a cache by outcome, and for another open loop by
+ * operation type. In a closed loop, the two hardly differ.
+ */
+export function serviceTimeTable({ outcomes, latencies, serviceTimes, arrivals }: LoadReport): Table {
+  const types = Object.keys((arrivals && serviceTimes) ?? {})
+  const byType = types
+    .filter((type) => type !== 'all' || types.length > 2)
+    .map((type) => [type, { latency: latencies[type], serviceTime: serviceTimes[type] }] as const)
+  const rows = (outcomes === undefined ? byType : Object.entries(outcomes)).flatMap(
+    ([name, { latency, serviceTime }]) => {
+      if (!latency?.count || serviceTime === undefined) return []
+      const times = [latency.p50, latency.p99, serviceTime.p50, serviceTime.p99]
+      return [[name, perSecond(latency.count), ...times.map(preciseMilliseconds)]]
+    },
+  )
+  const times = ['LATENCY P50', 'LATENCY P99', 'SERVICE P50', 'SERVICE P99']
+  return { titles: [outcomes === undefined ? 'OPERATION' : 'OUTCOME', 'COUNT', ...times], rows }
 }
 
 /** Compares the hit ratios, origin loads and CPU times, if one target is the shared cache. */
@@ -101,6 +133,13 @@ export function latencyCell(ms: number): string {
 function foldList(line: string): string[] {
   const at = line.length <= lineWidth ? -1 : line.lastIndexOf(separator, lineWidth)
   return at < 0 ? [line] : [line.slice(0, at), ...foldList(`  ${line.slice(at + separator.length)}`)]
+}
+
+/** Breaks a paragraph between words, but keeps a number with the word that follows it. */
+function foldText(text: string): string[] {
+  const spaces = [...text.slice(0, lineWidth + 1).matchAll(/(?<!\d) /g)]
+  const at = text.length <= lineWidth ? undefined : spaces.at(-1)?.index
+  return at === undefined ? [text] : [text.slice(0, at), ...foldText(text.slice(at + 1))]
 }
 
 /** Moves the remedy of a long warning to its own line. A problem stays on one line, for scripts to find. */
@@ -252,6 +291,8 @@ export function notesOf(report: LoadReport): string[] {
   const counts = `${operations.toLocaleString('en-US')} operations measured, ${failed.toLocaleString('en-US')} failed`
   const from = report.arrivals === undefined ? '' : ', from when an operation was due'
   const lines = [`${counts}; latencies in milliseconds${from}`]
+  if (serviceTimeTable(report).rows.length > 0)
+    lines.push("service times are from when an operation was sent, and exclude the generator's delay")
   if (note !== undefined) lines.unshift(...note.split('\n').filter((line) => line !== ''))
   for (const [code, count] of Object.entries(errors))
     lines.push(`  ${code}: ${count.toLocaleString('en-US')} (${errorExamples[code]?.slice(0, 200)})`)
@@ -281,7 +322,7 @@ export function notesOf(report: LoadReport): string[] {
   lines.push(`the generator was ${percent(generator.busy, 0)} busy, in its busiest client thread`)
   if (lateness !== undefined) {
     lines.push(
-      `the generator was late by ${milliseconds(lateness.p99)} ms at p99; the latencies include this delay`,
+      `the generator was late by ${milliseconds(lateness.p50)} ms at p50 and ${milliseconds(lateness.p99)} ms at p99; the latencies include this delay`,
     )
   }
   for (const event of events) {

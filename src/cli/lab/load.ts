@@ -28,6 +28,7 @@ import {
   showProgress,
 } from '../terminal/output.js'
 import { onStopSignal } from '../terminal/signals.js'
+import { conclusionsOf } from './load-conclusion.js'
 import { LoadPage } from './load-page.js'
 import { LoadProgress } from './load-progress.js'
 import { csvOf, exitCodeOf, render, verdictOf } from './load-report.js'
@@ -118,12 +119,17 @@ ${optionLines(options)}
 Rates: 5000 (at random intervals), fixed:5000, 1000..8000 (ramp), 1000,2000,4000 (steps), sine:1000..8000/60s
 Events: kill, wipe, stall, isolate, heal, join, leave: '10s kill node 2 for 5s', '10s stall node 2 for 500ms'
 Placeholders in commands: __key__ (a key of the run), __data__ (a value), __rand_int__ (a number below --keys)
+Times: latency counts from when an operation was due, and service time from when it was sent
 
-Examples:
+Is the shared cache faster than your Redis, and by how much? This command warms up both, times single hits, misses
+and writes, and ends with the ratios and whether they exceed the noise:
+  ringspun load --target cache: --target redis://127.0.0.1:6379 \\
+    --workload cache:origin=1,reads=0.95,deletes=0.1 --keys 1000 --in-flight 1 --warm-up 5
+
+Other examples:
   ringspun load --seconds 30 --event '10s kill node 2'
   ringspun load --target redis://127.0.0.1:6379 --target redis://127.0.0.1:7379
   ringspun load --target 'cluster:?r=1&w=3' --target 'cluster:?r=2&w=2' --rate 500 --event '2s kill node 2 for 5s'
-  ringspun load --target cache: --target redis://127.0.0.1:6379 --workload cache --processes 4 --rate 2000
   ringspun load --sla p99.9=20ms@5000rps
   ringspun load --workload ycsb-a:reads=0.9,size=100..4000 --search --sla p99.9=20ms --html report.html
 
@@ -221,7 +227,13 @@ async function run(args: readonly string[]): Promise<number> {
   const mode = { isQuiet: isJson, isSearch: given['search'] === true, http }
   const reports = await measure(targets.length === 0 ? ['cluster:'] : targets, common, mode)
   const exitCode = exitCodeOf(reports)
-  if (isJson) printJson({ holds: exitCode === 0, verdict: verdictOf(reports), reports })
+  if (isJson)
+    printJson({
+      holds: exitCode === 0,
+      verdict: verdictOf(reports),
+      reports,
+      conclusions: conclusionsOf(reports),
+    })
   else print(render(reports))
   if (csv !== undefined) writeFileSync(csv, csvOf(reports))
   if (html !== undefined) {

@@ -3,7 +3,7 @@
 //
 // A closed loop keeps a fixed number of operations in flight. An open loop sends each operation when it is
 // due and measures its latency from that time, so the latency includes any wait behind a slow target (no
-// coordinated omission).
+// coordinated omission). Both loops also measure the service time, from when the operation was sent.
 //
 // Invariant: the order of the operations depends only on the seed, unless the workload reacts to responses or
 // to the time.
@@ -235,12 +235,19 @@ export class ClientLoop implements SlotOwner {
   }
 
   succeeded(slot: Slot): void {
-    const { operation, found, ended } = slot
+    const { operation, found, intended, sent, ended } = slot
+    const { measured } = this
     const { schedule, recorder, workload } = this.settings
     const type = typeOf(slot)
-    recordMillis(this.histogramOf(type), ended - slot.intended)
-    recorder?.record(type, ended - slot.intended)
-    addPayload(this.measured.payloads, type, slot.payload)
+    this.record(measured.latencies, type, ended - intended)
+    this.record(measured.serviceTimes, type, ended - sent)
+    if (type === 'fill' || (type === 'get' && workload.isCache)) {
+      const outcome = slot.payload.hits > 0 ? 'hit' : 'miss'
+      this.record(measured.lookups, outcome, ended - intended)
+      this.record(measured.lookupServiceTimes, outcome, ended - sent)
+    }
+    recorder?.record(type, ended - intended)
+    addPayload(measured.payloads, type, slot.payload)
     if (schedule !== undefined) this.noteArrival(slot)
     try {
       if (found !== undefined) this.noteRead(operation as Operation, found.values)
@@ -392,14 +399,13 @@ export class ClientLoop implements SlotOwner {
     if (step !== undefined) step.failed++
   }
 
-  private histogramOf(kind: string): Samples {
-    const { latencies } = this.measured
-    let histogram = latencies[kind]
+  private record(histograms: Record<string, Samples>, name: string, ms: Millis): void {
+    let histogram = histograms[name]
     if (histogram === undefined) {
       histogram = this.settings.newSamples()
-      latencies[kind] = histogram
+      histograms[name] = histogram
     }
-    return histogram
+    recordMillis(histogram, ms)
   }
 
   private noteArrival({ intended, began, ended }: Slot): void {

@@ -44,6 +44,7 @@ import { type AnyWorkload, asWorkloadError, type WorkloadSettings, workloadError
 /** The properties of the target that the client found during preparation. */
 export interface Prepared extends Pick<Connection, 'stores' | 'guarantees'> {
   readonly isCache: boolean
+  readonly hasInitialKeys: boolean
   /** The actual properties of the bucket, if the target reports them. */
   readonly properties: Connection['properties']
   /** The requested properties of the bucket that holds the run's keys. */
@@ -136,7 +137,8 @@ export class Client implements ClientControl {
     const { stores, guarantees, properties } = this.connection
     const { note, operationTypes: types, grows, isCache = false } = this.workload
     const entryBytes = grows ? undefined : this.initial.entryBytes
-    return { stores, guarantees, properties, isCache, bucket, note, types, entryBytes }
+    const hasInitialKeys = this.workload.initial !== undefined
+    return { stores, guarantees, properties, isCache, hasInitialKeys, bucket, note, types, entryBytes }
   }
 
   async preload(): Promise<KeptKeys> {

@@ -11,6 +11,8 @@ export type {
   LoadReport,
   MeasuredBucket,
   Outages,
+  Outcome,
+  OutcomeTimes,
   Persistence,
   ProcessorTime,
   Row,

@@ -122,6 +122,11 @@ export interface Versions {
 export interface Measured<H extends Samples = RecordableHistogram> {
   /** One histogram per operation type or command template, created on first use. */
   readonly latencies: Record<string, H>
+  /** The same operations, timed from when they were sent. */
+  readonly serviceTimes: Record<string, H>
+  /** The latencies and service times of the reads of a cache, under `hit` and `miss`. */
+  readonly lookups: Record<string, H>
+  readonly lookupServiceTimes: Record<string, H>
   /** The latencies of failed requests. */
   failures: H | undefined
   /** How long after their scheduled time the requests of an open loop were sent. */
@@ -145,9 +150,14 @@ export interface Measured<H extends Samples = RecordableHistogram> {
   encoded: readonly EncodedHistogram[]
 }
 
+const histogramGroups = ['latencies', 'serviceTimes', 'lookups', 'lookupServiceTimes'] as const
+
 export function newMeasured(): Measured {
   return {
     latencies: {},
+    serviceTimes: {},
+    lookups: {},
+    lookupServiceTimes: {},
     failures: undefined,
     lateness: undefined,
     failed: {},
@@ -165,7 +175,8 @@ export function newMeasured(): Measured {
 
 /** Resets the measurements for the next second. Histograms are reused, because creating one takes 1 ms. */
 export function resetMeasured(measured: Measured<Samples>): void {
-  for (const histogram of Object.values(measured.latencies)) histogram.reset()
+  for (const group of histogramGroups)
+    for (const histogram of Object.values(measured[group])) histogram.reset()
   measured.failures?.reset()
   measured.lateness?.reset()
   measured.failed = {}
@@ -176,6 +187,7 @@ export function resetMeasured(measured: Measured<Samples>): void {
   measured.originLoads = 0
   measured.wrong = 0
   measured.wrongExamples = []
+  measured.busy = 0
 }
 
 const examplesMax = 10
@@ -186,10 +198,12 @@ export function noteWrong(measured: Measured<Samples>, reason: string): void {
 }
 
 export function addMeasured(sum: Measured, more: Measured<Samples>): void {
-  for (const [kind, histogram] of Object.entries(more.latencies)) {
-    if (histogram.count === 0) continue
-    sum.latencies[kind] ??= newHistogram()
-    addSamples(sum.latencies[kind], histogram)
+  for (const group of histogramGroups) {
+    for (const [name, histogram] of Object.entries(more[group])) {
+      if (histogram.count === 0) continue
+      sum[group][name] ??= newHistogram()
+      addSamples(sum[group][name], histogram)
+    }
   }
   for (const name of ['failures', 'lateness'] as const) {
     const histogram = more[name]
@@ -210,7 +224,15 @@ export function addMeasured(sum: Measured, more: Measured<Samples>): void {
 
 /** Merges the histograms of all operation types. */
 export function histogramOfAll(measured: Measured): RecordableHistogram {
-  const all = newHistogram()
-  for (const histogram of Object.values(measured.latencies)) if (histogram.count > 0) all.add(histogram)
-  return all
+  return mergeInto(newHistogram(), Object.values(measured.latencies))
+}
+
+/** Replaces the contents of `sum` with the sum of `parts`, and returns it. */
+export function mergeInto(
+  sum: RecordableHistogram,
+  parts: readonly RecordableHistogram[],
+): RecordableHistogram {
+  sum.reset()
+  for (const part of parts) if (part.count > 0) sum.add(part)
+  return sum
 }

@@ -46,9 +46,11 @@ export function performOnce(session: Session, operation: Operation): Promise<Slo
 
 export class Slot implements Receiver<unknown> {
   operation: Operation | Command = { type: 'get', key: '' }
-  /** When the operation was due and when it was sent, which the owner sets, and when it completed. */
+  /** When the operation was due and when it got this slot. The owner sets both. */
   intended: Millis = Number.NaN
   began: Millis = Number.NaN
+  /** When the first request was handed to the connection, and when the operation completed. */
+  sent: Millis = Number.NaN
   ended: Millis = Number.NaN
   /** The versions that the operation has read, if it reads a key. */
   found: Found | undefined
@@ -119,6 +121,7 @@ export class Slot implements Receiver<unknown> {
   private command(command: Command): void {
     const { words } = command
     for (let at = 1; at < words.length; at++) this.payload.bytesWritten += words[at]?.length ?? 0
+    this.sent = now()
     this.session.connection.command?.(command, this)
   }
 
@@ -136,9 +139,11 @@ export class Slot implements Receiver<unknown> {
     else if (operation.type === 'delete') {
       ledger?.startDelete(this.ticket, key, now())
       this.request = 'write'
+      this.sent = now()
       connection.delete(key, this)
     } else {
       ledger?.startRead(this.ticket, key, this.began)
+      this.sent = now()
       if (operation.type === 'fill' && connection.getOrLoad !== undefined) {
         this.request = 'read-through'
         this.loaded = undefined
@@ -178,6 +183,8 @@ export class Slot implements Receiver<unknown> {
     const marked = ledger?.startPut(this.ticket, this.key, value, expiry, now()) ?? value
     this.request = 'write'
     this.payload.bytesWritten = value.length
+    // The write of a fill or an update continues an operation that has already been sent.
+    if ((this.operation as Operation).type === 'put') this.sent = now()
     connection.put(this.key, marked, ttl, context, this)
   }
 
@@ -197,6 +204,7 @@ export class Slot implements Receiver<unknown> {
   }
 
   private scan(entries: number): void {
+    this.sent = now()
     const page = this.session.connection.scan(entries)
     if (page === undefined) this.resolve(undefined)
     else

@@ -7,6 +7,15 @@ import type { Kind, Latencies, Percentile, Versions } from './measured.js'
 import type { Payload } from './payload.js'
 import type { ServiceLevelResult } from './service-level.js'
 
+/** What an operation did in a cache. A write is a put, an update or a delete. */
+export type Outcome = 'hit' | 'miss' | 'write'
+
+/** The times of the successful operations with one outcome. */
+export interface OutcomeTimes {
+  readonly latency: Latencies
+  readonly serviceTime: Latencies
+}
+
 /** The measurements of one second of the run. */
 export interface Row {
   /** The number of the second, from 0. Negative seconds are the warm-up, which all totals exclude. */
@@ -18,6 +27,8 @@ export interface Row {
   readonly perSecond: number
   /** The latencies of all operation types together. */
   readonly latencies: Latencies
+  /** The median service time of all operations, and of each outcome that a cache had in this second. */
+  readonly medianServiceTimes: Readonly<Partial<Record<Outcome | 'all', Millis>>>
   readonly versions: Versions
   /** The fraction of this second in which the busiest client thread was not idle. */
   readonly busy: number
@@ -211,7 +222,7 @@ export interface LoadReport {
   /** The number of failed operations per error code. */
   readonly errors: Readonly<Record<string, number>>
   /**
-   * The latencies in milliseconds, measured from when an operation was sent, or in an open loop from when it
+   * The latencies in milliseconds, measured from when an operation was drawn, or in an open loop from when it
    * was due. There is one entry per operation type or command template.
    */
   readonly latencies: Readonly<Partial<Record<Kind, Latencies>>> & {
@@ -223,6 +234,13 @@ export interface LoadReport {
    * to compare targets. JSON shows an infinite latency as null. Undefined if all operations succeeded.
    */
   readonly latenciesWithFailures: Readonly<Record<string, Latencies>> | undefined
+  /**
+   * The same entries as `latencies`, measured from when an operation was sent. They exclude the generator's
+   * delay, but also any wait behind a slow target, so an SLA is judged by the latencies.
+   */
+  readonly serviceTimes: LoadReport['latencies']
+  /** The times of hits, misses and writes. Undefined unless the workload is a cache, and has read from it. */
+  readonly outcomes: Readonly<Record<Outcome, OutcomeTimes>> | undefined
   /** The total hits, records and bytes per operation type or command template. */
   readonly payloads: Readonly<Record<string, Readonly<Payload>>>
   /** The latency distribution of all successful operations. */

@@ -37,7 +37,7 @@ import { openTarget } from './targets/open.js'
 import { Totals } from './totals.js'
 import { judgeRun } from './verdict.js'
 import { wallOffset } from './wall-offset.js'
-import { needsMoreWarmUp, warmUpRoundSeconds, warmUpWarnings } from './warm-up.js'
+import { coldCacheWarnings, needsMoreWarmUp, warmUpRoundSeconds, warmUpWarnings } from './warm-up.js'
 import { findWorkload } from './workload-source.js'
 
 /** A part starts after this delay, so that all clients can start at the same moment. */
@@ -301,11 +301,17 @@ export class LoadRun {
         ? 'the generator cannot know the correct replies to command templates'
         : 'verification was turned off'
     const { verdict, problems, warnings } = judgeRun(report, prepared.stores ? unchecked : undefined)
+    const startsEmpty = client.warmUpMs === 0 && !client.reuse && !prepared.hasInitialKeys
     return {
       ...report,
       verdict,
       problems,
-      warnings: [...warnings, ...warmUpWarnings(report), ...this.optionWarnings(prepared, events)],
+      warnings: [
+        ...warnings,
+        ...warmUpWarnings(report),
+        ...coldCacheWarnings(report, startsEmpty),
+        ...this.optionWarnings(prepared, events),
+      ],
     }
   }
 

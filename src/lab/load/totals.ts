@@ -16,9 +16,11 @@ import {
   type Measured,
   newHistogram,
   newMeasured,
+  resetMeasured,
   type Samples,
 } from './measured.js'
 import type { OnRow } from './options.js'
+import { medianServiceTimesOf, outcomesOf, serviceTimesOf } from './outcomes.js'
 import type { LoadReport, Row } from './report.js'
 import {
   judgeServiceLevel,
@@ -56,6 +58,9 @@ export class Totals {
   private processMicros = 0
   private lastUsage = process.cpuUsage()
   private readonly open = new Map<number, OpenSecond>()
+  /** Histograms are reused, because creating them would delay a client that runs in this thread. */
+  private readonly spares: Measured[] = []
+  private readonly scratch = newHistogram()
 
   constructor(
     private readonly clients: number,
@@ -73,7 +78,7 @@ export class Totals {
   add(second: number, ms: Millis, measured: Measured<Samples>): void {
     let open = this.open.get(second)
     if (open === undefined) {
-      open = { measured: newMeasured(), encoded: [], reports: 0, ms: 0 }
+      open = { measured: this.spares.pop() ?? newMeasured(), encoded: [], reports: 0, ms: 0 }
       this.open.set(second, open)
     }
     addMeasured(open.measured, measured)
@@ -124,6 +129,8 @@ export class Totals {
       errorExamples: sum.errorExamples,
       latencies: { ...Object.fromEntries(kinds), all } as LoadReport['latencies'],
       latenciesWithFailures: this.withFailures(histogram),
+      serviceTimes: serviceTimesOf(sum),
+      outcomes: outcomesOf(sum),
       distribution: distributionOf(histogram),
       failures: sum.failures && latenciesOf(sum.failures),
       lateness: sum.lateness && latenciesOf(sum.lateness),
@@ -195,14 +202,28 @@ export class Totals {
       addMeasured(this.sum, measured)
       this.log?.append(second, ms, encoded)
     }
-    if (second >= this.seconds) return
+    if (second < this.seconds) this.addRow(second, ms, measured)
+    resetMeasured(measured)
+    this.spares.push(measured)
+  }
+
+  private addRow(second: number, ms: Millis, measured: Measured): void {
     const histogram = histogramOfAll(measured)
     const latencies = latenciesOf(histogram)
     const failed = measured.failures?.count ?? 0
     const { count } = latencies
-    const { versions, busy } = measured
     const perSecond = (count * 1000) / ms
-    const row: Row = { second, ms, operations: count + failed, failed, perSecond, latencies, versions, busy }
+    const row: Row = {
+      second,
+      ms,
+      operations: count + failed,
+      failed,
+      perSecond,
+      latencies,
+      medianServiceTimes: medianServiceTimesOf(measured, this.scratch),
+      versions: { ...measured.versions },
+      busy: measured.busy,
+    }
     if (second >= 0) this.rows.push(row)
     else this.warmUpRates.push(perSecond)
     this.onRow(row, histogram)

@@ -21,6 +21,8 @@ const toleratedOutageMs = 2_000
 export const busyMax = 0.8
 /** Shorter delays are normal for waking a thread. */
 const latenessMsMin = 1
+/** Above this share of a median latency, the generator's delay distorts the ratio between two targets. */
+const delayShareMax = 0.25
 
 const count = (value: number) => Math.round(value).toLocaleString('en-US')
 const inSeconds = (ms: number) => `${(ms / 1000).toFixed(1)} s`
@@ -32,6 +34,7 @@ export function judgeRun(report: Evidence, unchecked: string | undefined): Judge
     ...report.servers.flatMap(serverWarnings),
     ...payloadWarnings(report),
     ...warningsOf(report),
+    ...delayWarnings(report),
   ]
   const problems = failuresOf(report)
   if (problems.length > 0) return { verdict: 'failed', problems, warnings }
@@ -130,6 +133,18 @@ export function isLate({
   )
 }
 
+/** Misses can hide the delay in the median of a cache. If operations queued, the target caused the delay. */
+function delayWarnings({ lateness, latencies, outcomes, queued }: Evidence): string[] {
+  if (lateness === undefined || queued > 0) return []
+  const hits = outcomes?.hit.latency
+  const [{ p50 }, scope] = hits?.count ? [hits, ' of hits'] : [latencies.all, '']
+  if (lateness.p50 <= delayShareMax * p50) return []
+  const share = count(100 * Math.min(1, lateness.p50 / p50))
+  return [
+    `the generator's own delay is about ${share} % of the median latency${scope}: compare targets by their service times`,
+  ]
+}
+
 function timeWarnings(report: Evidence): string[] {
   const { unfinished, seconds, outages, sla, arrivals, stolenShare, suspendedMs, unsent } = report
   const warnings: string[] = []
@@ -189,7 +204,11 @@ function warningsOf(report: Evidence): string[] {
   const saturated = steps.filter(({ busy }) => busy >= busyMax).map(({ rate }) => count(rate))
   if (generator.busy >= busyMax) {
     const share = count(100 * generator.busy)
-    warnings.push(`the generator limited the result, because a client thread was ${share} % busy: ${remedy}`)
+    warnings.push(
+      report.cache === undefined
+        ? `the generator limited the result, because a client thread was ${share} % busy: ${remedy}`
+        : `a client thread, which runs both the generator and the cache, was ${share} % busy: the throughput includes the generator's work, so compare targets by their service times`,
+    )
   } else if (saturated.length > 0) {
     warnings.push(`the generator limited the steps at ${saturated.join(' and ')} per second: ${remedy}`)
   } else if (isLate(report)) {

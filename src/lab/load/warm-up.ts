@@ -1,7 +1,8 @@
 // Decides from the throughput of each second whether a target is still warming up. Every thread of a ringspun
-// cluster compiles its own code, so a new cluster needs many seconds to reach its speed.
+// cluster compiles its own code, so a new cluster needs many seconds to reach its speed. A cache also needs
+// time to fill.
 
-import type { LoadReport } from './report.js'
+import type { LoadReport, Row } from './report.js'
 
 /** The limit for the default warm-up. Its last second is reserved for late responses and for the cleanup. */
 export const warmUpSecondsMax = 30
@@ -15,6 +16,10 @@ const steadyGrowthMax = 1.05
 /** A smaller growth during the measurement is usually noise. */
 const reportedGrowthMin = 1.2
 const reportedSecondsMin = 3
+/** A cache is cold if this share of its reads missed only because it was still filling. */
+const coldShareMin = 0.05
+/** The hit ratio of fewer reads varies too much to show a trend. */
+const halfReadsMin = 500
 
 /** Returns the mean rates of the first and the second half. */
 function halves(rates: readonly number[]): readonly [number, number] {
@@ -48,4 +53,32 @@ export function warmUpWarnings({
   if (later <= earlier * reportedGrowthMin) return []
   const [from, to] = [earlier, later].map((rate) => Math.round(rate).toLocaleString('en-US'))
   return [`the throughput was still rising, from ${from} to ${to} per second: use a longer --warm-up`]
+}
+
+/** `startsEmpty` says that the cache had no entries when the measurement started. */
+export function coldCacheWarnings(
+  { rows, hitRatio, originLoads }: Pick<LoadReport, 'rows' | 'hitRatio' | 'originLoads'>,
+  startsEmpty: boolean,
+): string[] {
+  if (originLoads === undefined || hitRatio === undefined || hitRatio > 1 - coldShareMin) return []
+  const percent = (share: number) => `${Math.round(100 * share)} %`
+  if (startsEmpty)
+    return [
+      `the cache was cold, because it started empty, and ${percent(hitRatio)} of the reads were hits: to measure a warm cache, pass --warm-up SECONDS`,
+    ]
+  const half = Math.floor(rows.length / 2)
+  const [earlier, later] = [rows.slice(0, half), rows.slice(half)].map(hitRatioOf)
+  if (earlier === undefined || later === undefined || later - earlier < coldShareMin) return []
+  return [
+    `the cache was still cold, because its hit ratio rose from ${percent(earlier)} to ${percent(later)}: use a longer --warm-up`,
+  ]
+}
+
+function hitRatioOf(rows: readonly Row[]): number | undefined {
+  let [hits, misses] = [0, 0]
+  for (const { versions } of rows) {
+    hits += versions.one + versions.two + versions.more
+    misses += versions.none
+  }
+  return hits + misses < halfReadsMin ? undefined : hits / (hits + misses)
 }

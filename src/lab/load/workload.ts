@@ -94,7 +94,7 @@ export interface Workload {
    * writes of equal values, and old values from corrupt ones. Ignored if `contains` is defined.
    */
   readonly marks?: boolean
-  /** Set this if the workload uses the target as a cache, so that the report gives its hit ratio. */
+  /** Set this if the workload uses the target as a cache, so that the report tells hits from misses. */
   readonly isCache?: boolean
   /** The number of operations in this client's share of a trace, after which `onePass` ends the run. */
   readonly length?: number

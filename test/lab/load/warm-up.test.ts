@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { checkLoadOptions } from '../../../dist/lab/load/options.js'
-import { needsMoreWarmUp, warmUpWarnings } from '../../../dist/lab/load/warm-up.js'
+import { coldCacheWarnings, needsMoreWarmUp, warmUpWarnings } from '../../../dist/lab/load/warm-up.js'
 
 test.each([
   ['is constant', () => 1_000, 10],
@@ -37,3 +37,17 @@ test('a report warns about rising throughput, unless an event or the schedule ex
   expect(warningsOf(rising, { events: [{ second: 0 }] })).toEqual([])
   expect(warningsOf(rising, { arrivals: { rate: { type: 'steps' } }, queued: 1 })).toEqual([])
 })
+
+test.each([
+  [[400, 600], true, /was cold, because it started empty, and 50 %/],
+  [[400, 600], false, /still cold, because its hit ratio rose from 40 % to 60 %/],
+  [[500, 510], false, /^$/],
+  [[960, 1_000], true, /^$/],
+])(
+  'a cache with %j hits in 1,000 reads (empty at first: %s) gives the warning %s',
+  (hits, startsEmpty, warning) => {
+    const rows = hits.map((one) => ({ versions: { none: 1_000 - one, one, two: 0, more: 0 } }))
+    const report = { rows, hitRatio: (hits[0] + hits[1]) / 2_000, originLoads: 1 }
+    expect(coldCacheWarnings(report, startsEmpty).join()).toMatch(warning)
+  },
+)
