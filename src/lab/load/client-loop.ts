@@ -63,6 +63,8 @@ export interface LoopSettings {
   readonly quota: Quota
   readonly steps: Steps<Samples> | undefined
   readonly newSamples: () => Samples
+  /** Empty measurements, which outlive the loop so that a later part need not create its histograms. */
+  readonly spares: Measured<Samples>[]
   readonly recorder: IntervalRecorder | undefined
   /** The maximum number of operations in flight. */
   readonly inFlight: number
@@ -108,8 +110,7 @@ export class ClientLoop implements SlotOwner {
   private readonly free: Slot[] = []
   private readonly order: KeyOrder | undefined
   private readonly moment: { elapsedMs: Millis; durationMs: Millis }
-  private measured: Measured<Samples> = newMeasured()
-  private readonly spares: Measured<Samples>[] = []
+  private measured: Measured<Samples>
   private reported: Promise<unknown> = Promise.resolve()
   private second: number
   private secondBegan: Millis
@@ -141,6 +142,7 @@ export class ClientLoop implements SlotOwner {
 
   constructor(private readonly settings: LoopSettings) {
     const { startAt, fromMs, untilMs, warmUpMs } = settings.part
+    this.measured = settings.spares.pop() ?? newMeasured()
     this.order = settings.workload.isOrdered ? new KeyOrder() : undefined
     this.moment = { elapsedMs: fromMs, durationMs: settings.durationMs }
     this.startAt = startAt
@@ -176,6 +178,7 @@ export class ClientLoop implements SlotOwner {
     this.endSecond(now())
     const micros = threadMicros() - this.microsBefore
     await this.reported
+    this.settings.spares.push(this.measured)
     const { queued, isFinished, isTargetGone } = this
     const unsent = isFinished ? 0 : this.skipUnsent()
     return {
@@ -442,15 +445,15 @@ export class ClientLoop implements SlotOwner {
 
   private endSecond(time: Millis): void {
     const { measured, second } = this
-    const { recorder, quota, inFlight } = this.settings
+    const { recorder, quota, inFlight, spares } = this.settings
     measured.busy = this.takeUtilization()
     measured.encoded = recorder?.take() ?? []
     // The operations in flight at the end of the warm-up are measured, so they count toward the quota.
     if (second === -1) quota.used = inFlight - this.free.length
-    this.measured = this.spares.pop() ?? newMeasured()
+    this.measured = spares.pop() ?? newMeasured()
     const reported = this.settings.reportSecond(second, time - this.secondBegan, measured).then(() => {
       resetMeasured(measured)
-      this.spares.push(measured)
+      spares.push(measured)
     })
     this.reported = Promise.all([this.reported, reported])
     this.second++

@@ -30,7 +30,7 @@ import { createLedgerMemory, KeyTable, type LedgerMemory } from './ledger/key-ta
 import { Ledger } from './ledger/ledger.js'
 import { Marker } from './ledger/marks.js'
 import { WriteSample } from './ledger/write-sample.js'
-import { newHistogram, type Samples } from './measured.js'
+import { type Measured, newHistogram, type Samples } from './measured.js'
 import { WakeUps } from './metronome.js'
 import { optionError } from './option-error.js'
 import { OutageMeter } from './outages.js'
@@ -105,6 +105,7 @@ export class Client implements ClientControl {
   private shareRandom!: Random
   private wakeUps: WakeUps | undefined
   private loop: ClientLoop | undefined
+  private readonly spares: Measured<Samples>[] = []
   private warmUp: (WarmUpWorkload & { readonly session: Session }) | undefined
   private isEnding = false
 
@@ -213,6 +214,7 @@ export class Client implements ClientControl {
       recorder,
       steps: Steps.of(arrivals, durationMs, newSamples),
       newSamples,
+      spares: this.spares,
       hasDuration,
       // Otherwise, the warm-up could leave more operations in flight than the run may have in all.
       inFlight: Math.min(inFlight, Math.max(1, quota.total)),
