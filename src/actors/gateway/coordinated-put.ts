@@ -10,6 +10,7 @@
 // Conditional puts take this path only while no primary is up, in which case a fallback decides alone.
 
 import { type ErrorCode, type ErrorDetails, errorTable } from '../../base/errors.js'
+import { isOfCache } from '../../base/internal-key.js'
 import type { Incarnation, NodeId, RequestId } from '../../base/units.js'
 import { type Address, vnodeAddress } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
@@ -34,7 +35,7 @@ import { nextWriteTimestamp } from '../../core/versions/write.js'
 import { coordinatorOf, hasDiedOrRestarted, isHealthy, primariesReached } from '../active-preference.js'
 import { fullAmong, type GatewayTurn, startCountOf } from '../actor.js'
 import { hedgingPutsMax } from '../stalls.js'
-import { addPending, fail, type RequestKind, sweepMs } from './pending-requests.js'
+import { addPending, fail, isPastDeadline, type RequestKind, sweepMs } from './pending-requests.js'
 import type { CoordinatedPut, GatewayState, PendingAttempt } from './state.js'
 
 /** The maximum number of coordinators tried for one put. */
@@ -367,6 +368,9 @@ export function putFailed(
   if (errorTable[message.code].outcome === 'indeterminate') put.mayBeStored = true
   if (put.requests.length > 0) return
   if (message.code === 'expired' && mayReadAgain(put, turn)) return restart(state, put, turn)
+  // A late attempt has found a version that it cannot order (vnode/put.ts).
+  if (message.code === 'expired' && isOfCache(put.envelope.message.key) && !isPastDeadline(pending, turn))
+    return putByCoordinator(state, put.envelope, turn, { mayBeStored: put.mayBeStored, direct: put.direct })
   // The replicas were stalled for so long that the coordinator's copies expired in transit.
   const haveCopiesExpired = message.code === 'quorum-lost' && turn.now > put.begunAt + turn.transitMsMax
   if (haveCopiesExpired && mayTryAgain(put)) return tryNext(state, put, turn)
