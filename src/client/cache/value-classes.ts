@@ -19,6 +19,13 @@ interface Moment {
   tz?(): string | undefined
 }
 
+interface MomentDuration {
+  readonly _milliseconds: number
+  readonly _days: number
+  readonly _months: number
+  locale(): string
+}
+
 interface LuxonValue {
   readonly loc: Fields
   readonly invalidReason: string | null
@@ -35,7 +42,7 @@ interface LuxonDuration extends LuxonValue {
 
 type Fields = Readonly<Record<string, unknown>>
 
-const luxonLocaleSettings = ['locale', 'numberingSystem', 'outputCalendar', 'weekSettings']
+const luxonLocaleSettings = ['locale', 'numberingSystem', 'outputCalendar', 'weekSettings', 'specifiedLocale']
 const decimalSettings = ['precision', 'rounding', 'modulo', 'toExpNeg', 'toExpPos', 'minE', 'maxE']
 const bigSettings = ['DP', 'RM', 'NE', 'PE', 'strict']
 
@@ -45,6 +52,8 @@ export function omittedSettingsOf(value: object): unknown {
   // A duration of Day.js.
   if ('$l' in value && '$ms' in value && '$d' in value) return [value.$l, value.$ms, sortedEntries(value.$d)]
   if ('_isAMomentObject' in value) return momentSettings(value as never)
+  if ('_milliseconds' in value && 'humanize' in value && 'locale' in value)
+    return momentDurationSettings(value as never)
   if ('isLuxonDateTime' in value) return dateTimeSettings(value as never)
   if ('isLuxonDuration' in value) return durationSettings(value as never)
   const owner = value.constructor as unknown as Fields
@@ -66,6 +75,11 @@ function dayjsSettings(date: Dayjs): unknown {
 
 function momentSettings(date: Moment): unknown {
   return [date.locale(), date.utcOffset(), date.tz?.(), date.isLocal() && systemZone()]
+}
+
+/** `toJSON` rounds to milliseconds, and merges some units. */
+function momentDurationSettings(duration: MomentDuration): unknown {
+  return [duration.locale(), duration._milliseconds, duration._days, duration._months]
 }
 
 function dateTimeSettings({ zone, loc, invalidReason }: LuxonDateTime): unknown {

@@ -16,6 +16,23 @@ const time = '2026-03-01T20:00:00Z'
 const zones = ['America/Denver', 'America/Phoenix']
 const luxonDate = (options: object = {}) =>
   DateTime.fromISO(time, { zone: zones[0], locale: 'en', ...options })
+/** Has the fields and methods of a duration of Moment, whose `toJSON` omits the locale and rounds. */
+class MomentDuration {
+  _days = 0
+  _months = 0
+  constructor(
+    readonly _locale: string,
+    readonly _milliseconds: number,
+  ) {}
+  locale() {
+    return this._locale
+  }
+  humanize() {}
+  toJSON() {
+    return `PT${Math.round(this._milliseconds) / 1000}S`
+  }
+}
+const momentDuration = (locale: string, fraction = 0) => new MomentDuration(locale, 5_000 + fraction)
 const variantOf = (...args: unknown[]) => keyOfArguments(args).variant
 
 test.each(
@@ -34,6 +51,8 @@ test.each(
         { zone: zones[1] },
         { zone: 'UTC-7' },
         { locale: 'de' },
+        { locale: 'en-US' },
+        { locale: undefined },
         { numberingSystem: 'arab' },
         { outputCalendar: 'hebrew' },
         { weekSettings: { firstDay: 3, minimalDays: 1, weekend: [1] } },
@@ -44,6 +63,7 @@ test.each(
         Duration.fromObject({ seconds: 1 }, options),
       ),
     ],
+    'Moment durations': () => [momentDuration('en'), momentDuration('de'), momentDuration('en', 0.0001)],
     decimals: () =>
       [{}, { rounding: 1 }, { precision: 3 }, { modulo: 9 }].map(
         (options) => new (Decimal.clone(options))('2.5'),
