@@ -35,7 +35,7 @@ export class CacheSettings {
   private ownHome: CacheOptions<never>['home']
 
   constructor(
-    private readonly tables: Pick<CacheTables, 'options' | 'warn' | 'warned'>,
+    private readonly tables: Pick<CacheTables, 'options' | 'warn' | 'warned' | 'isDetached'>,
     private readonly name: string,
     { codec = 'auto', uncacheable = 'throw' }: Pick<CacheOptions<never>, 'codec' | 'uncacheable'>,
   ) {
@@ -67,6 +67,8 @@ export class CacheSettings {
   warnOfLeftovers(): void {
     const { table, tables, row, name } = this
     if (!table.hasLeftovers(row) || tables.warned.has(name)) return
+    // A holder that shuts down releases the options of all threads, which pass them to the next one.
+    if (tables.isDetached) return
     const left = reportedFields.filter(
       (field) => table.isLeftOver(row, field) && this[field] !== reportedDefaults[field],
     )

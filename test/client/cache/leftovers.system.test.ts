@@ -1,6 +1,6 @@
 // Tests the options of a cache after the threads that passed them have exited.
 
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { expectRefused, openSmall } from '../helpers.js'
 import { openCallers } from './callers.js'
 
@@ -18,6 +18,14 @@ test('a tier ends with the last thread that passed it, and other options are rep
   expect(warnings()).toEqual([])
 
   await callers[0]?.worker.terminate()
+  const { tables, settings } = cache.context
+  await expect.poll(() => settings.hasTier).toBe(false)
+  // A holder that shuts down has released the options of threads that are still running.
+  const detached = vi.spyOn(tables, 'isDetached', 'get').mockReturnValue(true)
+  settings.warnOfLeftovers()
+  detached.mockRestore()
+  expect(warnings()).toEqual([])
+
   await expect.poll(() => cache.getOrSet('tea', () => 2)).toBe(2)
   await cluster.cache('prices').set('tea', 3)
   expect(warnings()).toEqual([expect.stringContaining('keeps { stale: 9000 } from')])
