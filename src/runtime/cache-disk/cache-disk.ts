@@ -143,7 +143,8 @@ export class CacheDisk {
 
   /** Whether a durable cache entry must be stored only in memory. `isNew` is true if it replaces nothing. */
   refuses(key: Key, object: Uint8Array, level: Level, isNew: boolean): boolean {
-    if (isTombstone(object)) return false
+    // A tombstone's row would push entries out of the budget. Only a leftover could outlive it in memory.
+    if (isTombstone(object)) return Number.isFinite(this.budgetOf(bucketOf(key))) && this.mayEvict
     const bytes = rowBytes(key, object.length)
     const hasRoom = this.reserve.hasRoomFor(bytes)
     if (hasRoom && bytes <= this.bytesLeftFor(this.usage.of(bucketOf(key)))) return false
