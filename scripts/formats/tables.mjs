@@ -164,7 +164,7 @@ async function cacheFront() {
   const key = Object.assign(new KeyWords(), { hash: 0x1234_5678 })
   key.pack('key')
   const { slots } = open()
-  samples['cache front: header'] = memory.words.subarray(0, 4).join(' ')
+  samples['cache front: header'] = memory.words.subarray(0, 6).join(' ')
   const steps = {
     term: () => beginTerm(memory),
     ring: () => drain.ringChanged(ring),

@@ -157,9 +157,11 @@ export const limits = {
    */
   loadsMax: 262_144,
   /**
-   * Number of logs for the cache writes that nodes have yet to store. Further writes are sent as messages.
+   * Number of logs for the cache writes that nodes have yet to store. Further writes wait for room.
    */
   frontLogs: 64,
+  /** Number of further logs for the deletes that remove old values while a node is stuck. */
+  frontReserveLogs: 32,
   /** Maximum size of such a log, and thus of a cache entry that is written without a message. */
   frontLogBytesMax: MiB / 4,
   /** Errors of loaders that each thread keeps during `retryAfter`. Callers get copies of older ones. */

@@ -5,12 +5,14 @@
 
 import { type Objects, unreadable } from '../actors/storage.js'
 import { viewOf } from '../base/bytes.js'
+import { isOfCache } from '../base/internal-key.js'
 import { limits } from '../base/limits.js'
 import type { Key, Partition } from '../base/units.js'
 import { bucketOfStored, isHintKey } from '../core/protocol/hint.js'
 import type { Level } from '../core/protocol/write.js'
 import {
   changesOnlyReplicaCount,
+  isTombstone,
   type Located,
   latestTimestamp,
   modeAt,
@@ -33,6 +35,7 @@ import { isCacheEntry } from './cache-disk/cache-entry.js'
 import type { Journal } from './commit/journal.js'
 import type { LoggedCopies } from './commit/logged-copies.js'
 import type { DerivedData } from './derived/derived-data.js'
+import { objectOf } from './front/record-object.js'
 import type { NodeStorage, StoragePorts } from './ports.js'
 import type { TurnClock } from './router.js'
 import { ClearedKeys } from './shared/generations.js'
@@ -249,6 +252,8 @@ export class NodeObjects implements Objects {
         return this.storeVolatile(partition, key, hash, decodeObject(encoded, hash))
     }
     const { memory } = this.storage
+    if (volatile && memory.limits.isTooLarge(key, encoded.length) && isOfCache(key) && !isTombstone(encoded))
+      return this.dropEntry(partition, key, hash, encoded)
     const isHint = isHintKey(key)
     const read = isHint && !volatile ? undefined : this.readBeforeWrite(key, hash)
     const before = read?.object
@@ -280,6 +285,13 @@ export class NodeObjects implements Objects {
       if (!wasInMemory) this.volatileKeys.add(partition, key, hash)
       this.deleteStored(partition, key, hash, wasDurable)
     } else this.journal.write(key, hash, encoded, level)
+  }
+
+  /** Removes the key's old value in place of storing a cache entry that would evict all others in vain. */
+  private dropEntry(partition: Partition, key: Key, hash: number, encoded: Uint8Array): void {
+    this.storage.memory.limits.countDropped(key)
+    const tombstone = objectOf({ hash, value: undefined, expires: 0 }, latestTimestamp(encoded))
+    this.store(partition, key, hash, tombstone, 'memory', true)
   }
 
   /**

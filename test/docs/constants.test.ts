@@ -179,8 +179,6 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
   ],
   'docs/guides/cache.md': [
     ['hashed to # slots', tagSlots],
-    ['That buffer adds up to #', limits.frontLogs * limits.frontLogBytesMax],
-    ['if an entry exceeds #', limits.frontLogBytesMax],
     ['| `ttl` | #', cache.ttl],
     ['| `jitter` | #', cache.jitter],
     ['| `timeout` | #', cache.timeout],
@@ -230,6 +228,8 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
   'docs/reference/guarantees.md': [
     ['n = #, r = #, w = #, dw = #', n, r, w, dw],
     ['once # other buckets', limits.clearedBucketsMax],
+    ['through a buffer of #', limits.frontLogs * limits.frontLogBytesMax],
+    ['an entry that exceeds #', limits.frontLogBytesMax],
   ],
   'docs/reference/limits.md': [
     ['Another tag, in any cache | 1 in #', tagSlots],

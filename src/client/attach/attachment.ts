@@ -27,6 +27,7 @@ import { attachedBus } from '../bus/bus-link.js'
 import type { Buckets } from '../catalog/buckets.js'
 import { type GatePorts, refusesWrite } from '../catalog/write-gate.js'
 import { ClientThread } from '../cluster/client-thread.js'
+import type { CatalogAccess } from '../cluster/core.js'
 import type { Departed, HomeLink, HomeState } from '../home/home-link.js'
 import { writesEnded } from '../operator/bucket-changes.js'
 import type { RequestObserver } from '../requests/open-requests.js'
@@ -161,14 +162,7 @@ export class Attachment {
       ring,
       settings,
       isSupervisor: false,
-      catalog: {
-        propertiesOf: (bucket) => this.currentBuckets().get(bucket),
-        creationOf: (bucket) => this.buckets.creationOf(bucket),
-        beginGeneration: (bucket) =>
-          unlessOwnerHangs('clear', bucket, this.askOwningThread({ type: 'clear', bucket }, { bucket })),
-        declareTypes: () => this.declareTypes(),
-        declareTransactional: (bucket) => this.declareTransactional(bucket),
-      },
+      catalog: this.catalogAccess(),
       activity: options.activity,
       home: this.homeOf(welcome, options),
       intercept: (envelope) => this.intercept(gate, envelope),
@@ -187,6 +181,21 @@ export class Attachment {
     void options.activity?.resume((request) =>
       this.askOwningThread({ type: 'resume-snapshots', pid: process.pid, request }),
     )
+  }
+
+  private catalogAccess(): CatalogAccess {
+    return {
+      propertiesOf: (bucket) => this.currentBuckets().get(bucket),
+      creationOf: (bucket) => this.buckets.creationOf(bucket),
+      beginGeneration: (bucket, deadline) =>
+        unlessOwnerHangs(
+          'clear',
+          bucket,
+          this.askOwningThread({ type: 'clear', bucket, deadline }, { bucket }),
+        ),
+      declareTypes: () => this.declareTypes(),
+      declareTransactional: (bucket) => this.declareTransactional(bucket),
+    }
   }
 
   private openRelay(routing: ClusterSettings['routing']): ClientRelay | undefined {

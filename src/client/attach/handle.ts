@@ -2,7 +2,7 @@
 // the handle. A handle is plain data, and can be passed to any number of threads.
 
 import { type ErrorCode, type ErrorDetails, RingspunError } from '../../base/errors.js'
-import type { NodeId } from '../../base/units.js'
+import type { Millis, NodeId } from '../../base/units.js'
 import { memoryFormat as format, version } from '../../base/version.js'
 import type { NodesChanged } from '../../core/protocol/nodes.js'
 import type { RingJson } from '../../core/ring/ring.js'
@@ -111,7 +111,7 @@ export type OwnerRequest =
   /** The result is undefined, or a `NotStored`. With `isWritten`, even no properties are recorded. */
   | { readonly type: 'set-bucket'; readonly bucket: GivenBucket; readonly isWritten: boolean }
   /** Clears a bucket by starting a new generation. If it cannot, the result is false and nothing changes. */
-  | { readonly type: 'clear'; readonly bucket: string }
+  | { readonly type: 'clear'; readonly bucket: string; readonly deadline?: Millis | undefined }
   | { readonly type: 'declare-types' }
   /** Waits for the buckets whose quorums are changing. */
   | { readonly type: 'finish-copies' }

@@ -6,26 +6,29 @@
 // disk. Until then, every other change of the key finds that lease too.
 
 import type { Lease } from '../../runtime/threads/leases.js'
+import type { ChangeDeadline } from './change-deadline.js'
+import type { Entries } from './entries.js'
 import type { StoredKey } from './key-space.js'
-import type { LoadContext } from './outcome.js'
+import type { CacheTables } from './tables.js'
 
-type Context = Pick<LoadContext<unknown>, 'tables' | 'entries'>
+interface Context {
+  readonly tables: CacheTables
+  readonly entries: Entries
+}
 
 /**
  * Returns undefined if the key may be changed at once. Otherwise, a socket client's promise may resolve to
- * the number of the last invalidation before the call.
+ * the number of the last invalidation before the call. The promise fails at the deadline.
  */
-export function revokeLoad(context: Context, key: StoredKey): Promise<number | undefined> | undefined {
-  const { revocations, areCopies } = context.tables
-  const { low } = key.leaseKey
-  // This thread's changes of one key stay in call order. The holder keeps the order for a socket client.
-  const earlier = revocations.size === 0 ? undefined : revocations.get(low)
-  const pending = earlier === undefined ? revoke(context, key) : earlier.then(() => revoke(context, key))
-  if (pending === undefined || areCopies) return pending
-  const forget = () => revocations.get(low) === ended && revocations.delete(low)
-  const ended: Promise<boolean> = pending.then(forget, forget)
-  revocations.set(low, ended)
-  return pending
+export function revokeLoad(
+  context: Context,
+  key: StoredKey,
+  deadline: ChangeDeadline,
+): Promise<number | undefined> | undefined {
+  const progress = context.tables.holderProgress()
+  const revoked = revoke(context, key)
+  const subject = progress === undefined ? 'the load that is storing the key' : 'the holder process'
+  return revoked && deadline.wait(revoked, subject, { progress })
 }
 
 function revoke(context: Context, key: StoredKey): Promise<number | undefined> | undefined {

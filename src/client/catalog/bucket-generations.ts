@@ -6,8 +6,9 @@
 // either unchanged or cleared.
 
 import { generationMax } from '../../base/internal-key.js'
+import type { Millis } from '../../base/units.js'
 import type { Generations } from '../../runtime/shared/generations.js'
-import { setImmediate } from '../../runtime/threads/clock.js'
+import { now, setImmediate } from '../../runtime/threads/clock.js'
 import type { DiskSteps } from '../../storage/disk-steps.js'
 
 /**
@@ -18,6 +19,7 @@ const aheadMax = 1_000
 
 interface Waiting {
   readonly bucket: string
+  readonly deadline: Millis
   readonly resolve: (isCleared: boolean) => void
   readonly reject: (error: unknown) => void
 }
@@ -86,11 +88,11 @@ export class BucketGenerations {
 
   /**
    * Clears a bucket by starting its next generation. Resolves to false, with no effect, if the bucket has a
-   * home or the shared table has no room for the generation.
+   * home or the shared table has no room for the generation. It may do the same once `deadline` has passed.
    */
-  begin(bucket: string): Promise<boolean> {
+  begin(bucket: string, deadline: Millis = Number.POSITIVE_INFINITY): Promise<boolean> {
     if (this.waiting.length === 0) setImmediate(() => void this.ports.run(this.beginAll()))
-    return new Promise((resolve, reject) => this.waiting.push({ bucket, resolve, reject }))
+    return new Promise((resolve, reject) => this.waiting.push({ bucket, deadline, resolve, reject }))
   }
 
   /** Clears the buckets without waiting for clients without shared memory. It must run in the queue. */
@@ -103,7 +105,9 @@ export class BucketGenerations {
     const { waiting } = this
     this.waiting = []
     try {
-      const begun = yield* this.beginGenerations(new Set(waiting.map(({ bucket }) => bucket)))
+      const isWanted = (name: string) =>
+        waiting.some(({ bucket, deadline }) => bucket === name && now() <= deadline)
+      const begun = yield* this.beginGenerations(new Set(waiting.map(({ bucket }) => bucket)), isWanted)
       const resolveAll = () => {
         for (const { bucket, resolve } of waiting) resolve(begun.has(bucket))
       }
@@ -115,7 +119,10 @@ export class BucketGenerations {
     }
   }
 
-  private *beginGenerations(buckets: ReadonlySet<string>): DiskSteps<ReadonlyMap<string, number>> {
+  private *beginGenerations(
+    buckets: ReadonlySet<string>,
+    isWanted: (bucket: string) => boolean = () => true,
+  ): DiskSteps<ReadonlyMap<string, number>> {
     const { shared, stored, ports } = this
     const begun = new Map<string, number>()
     if (shared === undefined) return begun
@@ -123,7 +130,7 @@ export class BucketGenerations {
     let { room } = shared
     let isRoutine = false
     for (const bucket of buckets) {
-      if (ports.hasHome(bucket)) continue
+      if (ports.hasHome(bucket) || !isWanted(bucket)) continue
       const generation = this.following(bucket)
       if (generation === undefined || (generation === 1 && --room < 0)) continue
       begun.set(bucket, generation)
@@ -134,6 +141,8 @@ export class BucketGenerations {
     }
     if (changed.size > 0) yield* this.write(changed, isRoutine)
     for (const [bucket, generation] of changed) stored.set(bucket, generation)
+    // The disk may have been slow. Only a memory-only bucket's file may run ahead of shared memory.
+    for (const bucket of begun.keys()) if (ports.isInMemory(bucket) && !isWanted(bucket)) begun.delete(bucket)
     for (const [bucket, generation] of begun) shared.set(bucket, generation)
     return begun
   }

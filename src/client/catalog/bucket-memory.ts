@@ -4,7 +4,7 @@
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { NodeId } from '../../base/units.js'
-import { type PoolUse, poolUse } from '../../storage/buffer/pools.js'
+import { emptyPool, type PoolUse, poolUse } from '../../storage/buffer/pools.js'
 import type { BucketProperties } from '../api/api.js'
 import { memoryForLimits } from '../arguments/default-sizes.js'
 import { describe } from '../arguments/keys.js'
@@ -86,7 +86,7 @@ export function totalUse(uses: readonly (PoolUse | undefined)[]): PoolUse | unde
   let sum: PoolUse | undefined
   for (const use of uses) {
     if (use === undefined) continue
-    const { objects, bytes, evictions } = sum ?? { objects: 0, bytes: 0, evictions: 0 }
+    const { objects, bytes, evictions } = sum ?? emptyPool
     sum = {
       objects: objects + use.objects,
       bytes: bytes + use.bytes,

@@ -283,7 +283,7 @@ export class AttachedThreads {
     const { core, admin, buckets } = this.options
     if (wanted.type === 'set-bucket')
       return buckets.change(wanted.bucket[0], this.storeBucket(wanted.bucket, wanted.isWritten))
-    if (wanted.type === 'clear') return core.current.beginGeneration(wanted.bucket)
+    if (wanted.type === 'clear') return core.current.beginGeneration(wanted.bucket, wanted.deadline)
     if (wanted.type === 'finish-copies') return this.options.finishCopies()
     if (wanted.type === 'declare-types') return core.current.declareTypes()
     if (wanted.type === 'declare-transactional') return core.current.declareTransactional(wanted.bucket)

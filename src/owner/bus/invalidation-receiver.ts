@@ -9,8 +9,8 @@ import type { Millis } from '../../base/units.js'
 import { addedSince, type Invalidation, parseSegment } from '../../client/bus/invalidation-log.js'
 import type { CacheCluster } from '../../client/cache/cache.js'
 import type { CacheContext } from '../../client/cache/context.js'
+import { removeKey } from '../../client/cache/key-changes.js'
 import { openInternally } from '../../client/cache/open-cache.js'
-import { revokeLoad } from '../../client/cache/revocation.js'
 import { invalidationsBucket } from '../../client/catalog/internal-buckets.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { timestampMillis } from '../../core/versions/timestamp.js'
@@ -88,16 +88,9 @@ export class InvalidatingCopies extends ClusterCopies {
   }
 
   /** This host has usually not cached the key, which shared memory shows without a request. */
-  private async remove(
-    { tables, entries, keys, settings }: CacheContext<unknown>,
-    text: string,
-  ): Promise<void> {
-    const stored = keys.identify(Buffer.from(text, 'latin1'))
-    const { key } = stored
-    await revokeLoad({ tables, entries }, stored)
-    // On disk, the entry may be missing only because of a removal that a crash would undo.
-    if (settings.keep === 'restart' || !entries.isKnownMissing(key)) await entries.remove(key)
-    await entries.removeOutcome(text)
+  private async remove(cache: CacheContext<unknown>, text: string): Promise<void> {
+    const stored = cache.keys.identify(Buffer.from(text, 'latin1'))
+    await removeKey(cache, stored, cache.changes.deadline(), true)
   }
 
   /** A closing cluster refuses new calls, but the replicator runs until it has uploaded its backlog. */

@@ -240,7 +240,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       catalog: {
         propertiesOf: (bucket) => this.local.propertiesOf(bucket),
         creationOf: (bucket) => this.catalog.creationOf(bucket),
-        beginGeneration: (bucket) => this.catalog.generations.begin(bucket),
+        beginGeneration: (bucket, deadline) => this.catalog.generations.begin(bucket, deadline),
         declareTypes: () => this.declareTypes(),
         declareTransactional: (bucket) => this.declareTransactional(bucket),
       },

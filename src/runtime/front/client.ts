@@ -12,6 +12,7 @@ import { partitionOf, type Ring } from '../../core/ring/ring.js'
 import { absent, type ReadResult } from '../../storage/buffer/reader.js'
 import { FrontLogs } from './logs.js'
 import {
+  drainingAt,
   type FrontMemory,
   nodeAt,
   nodeWord,
@@ -21,18 +22,20 @@ import {
   valueByte,
   writtenAt,
 } from './memory.js'
-import { FrontSlots } from './slots.js'
+import { chainMax, FrontSlots } from './slots.js'
 
 /** The value is in `FrontSlots.found`. */
 export const inFront = Symbol('in front')
 /** The front cannot be used at the moment, so the key is read like a bucket's. */
 export const bypassed = Symbol('bypassed')
 
-/** Unless it is 'stored', the write needs a message. 'full' means that there is no room for it. */
-export type FrontWrite = 'stored' | 'full' | 'declined'
+/** A write that finds the front 'full' may succeed once its node has drained. The others need a message. */
+export type FrontWrite = 'stored' | 'full' | 'too-large' | 'declined'
 
 /** A chain of this length makes its node drain. */
 const longChain = 128
+/** The last places of a chain are part of the reserve. */
+const ordinaryChainMax = chainMax - 4
 
 /** The thread's view of the nodes (shared/shared-reads.ts). */
 export interface NodeView {
@@ -113,20 +116,54 @@ export class FrontClient {
 
   /** Writes a value, or a delete. No write of the key takes effect between `mayWrite` and this one. */
   write(key: KeyWords, value: Uint8Array | undefined, expires: Millis, mayWrite: () => boolean): FrontWrite {
+    return this.append(key, value, expires, mayWrite, false)
+  }
+
+  /** Writes a delete for a node that does not drain. It may use the reserve, which ordinary writes leave. */
+  deleteFromReserve(key: KeyWords, mayWrite: () => boolean): FrontWrite {
+    this.touch(key.hash)
+    return this.hasPendingDelete(key) && mayWrite()
+      ? 'stored'
+      : this.append(key, undefined, 0, mayWrite, true)
+  }
+
+  /** Such a record gets its timestamp when it is drained, so it also outranks the messages sent since. */
+  private hasPendingDelete(key: KeyWords): boolean {
+    const { memory, slots } = this
+    const ring = this.accepts(key.hash) ? this.view.settledRing() : undefined
+    if (ring === undefined || slots.find(key, ring.epoch) !== 'deleted') return false
+    return memory.load(drainingAt(this.node)) !== slots.slotOf(key.hash) && this.isStillSettled(ring)
+  }
+
+  private append(
+    key: KeyWords,
+    value: Uint8Array | undefined,
+    expires: Millis,
+    mayWrite: () => boolean,
+    usesReserve: boolean,
+  ): FrontWrite {
     const { memory, logs, slots } = this
     const ring = this.isReadOnly ? undefined : this.route(key.hash)
     if (ring === undefined || this.view.isDetached) return 'declined'
     const { node } = this
     const { logUnits } = memory.shape
     const units = recordUnits(key.length, value === undefined ? 0 : value.length)
-    const log = units > logUnits ? undefined : logs.lock(node, units, ring.nodes.length)
+    if (units > logUnits) return 'too-large'
+    const log =
+      logs.lock(node, units, ring.nodes.length) ?? (usesReserve ? logs.lockReserve(node, units) : undefined)
     if (log === undefined) return 'full'
     let chainLength: number | FrontWrite
     try {
       const address = logs.nextAddress(log)
       this.writeRecord(memory.recordAt(address), key, value, expires, ring)
       logs.advance(log, units)
-      chainLength = slots.link(slots.slotOf(key.hash), address, () => this.isInTerm() && mayWrite())
+      const mayLink = () => this.isInTerm() && mayWrite()
+      chainLength = slots.link(
+        slots.slotOf(key.hash),
+        address,
+        mayLink,
+        usesReserve ? chainMax : ordinaryChainMax,
+      )
     } finally {
       logs.unlock(log)
     }

@@ -3,7 +3,8 @@
 // skips any that is locked, so a stopped thread withholds one log and delays nobody.
 //
 // Invariants: a log is reused only when none of its records is linked. All its records are for one node,
-// and each node has a share of the logs, so a node that hangs leaves room for the others.
+// and each node has a share of the logs, so a node that hangs leaves room for the others. The
+// reserve has no shares.
 
 import type { NodeId } from '../../base/units.js'
 import { type FrontMemory, logAt, recordUnits, recordWord, termWord } from './memory.js'
@@ -61,16 +62,28 @@ export class FrontLogs {
 
   private lockAnother(node: NodeId, units: number, nodes: number): number | undefined {
     const { memory } = this
-    const { logs } = memory.shape
+    const logs = memory.shape.logs - memory.shape.reserve
     let spare = Math.max(shareMin, Math.floor(logs / nodes))
     for (let log = 0; log < logs; log++) if (memory.peek(logAt(log) + nodeWord) === node) spare--
     for (let log = 0; log < logs; log++) {
       if (spare <= 0 && memory.peek(logAt(log) + nodeWord) !== node) continue
-      if (!memory.swap(logAt(log) + lockWord, 0, this.ownLock)) continue
-      if (this.hasRoom(log, node, units) || this.reclaim(log, node)) return log
-      this.unlock(log)
+      if (this.lockIfRoom(log, node, units)) return log
     }
     return undefined
+  }
+
+  /** Like `lock`, for a log of the reserve. */
+  lockReserve(node: NodeId, units: number): number | undefined {
+    const { logs, reserve } = this.memory.shape
+    for (let log = logs - reserve; log < logs; log++) if (this.lockIfRoom(log, node, units)) return log
+    return undefined
+  }
+
+  private lockIfRoom(log: number, node: NodeId, units: number): boolean {
+    if (!this.memory.swap(logAt(log) + lockWord, 0, this.ownLock)) return false
+    if (this.hasRoom(log, node, units) || this.reclaim(log, node)) return true
+    this.unlock(log)
+    return false
   }
 
   private hasRoom(log: number, node: NodeId, units: number): boolean {

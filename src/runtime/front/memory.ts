@@ -18,8 +18,9 @@ export const unitBytes = 64
 const unitWords = 16
 const slotsMin = 16_384
 
-/** Counts the holders that have taken this memory over. Words 0 to 3 hold the shape. */
+/** Counts the holders that have taken this memory over. Words 0 to 3 and `reserveWord` hold the shape. */
 export const termWord = 4
+const reserveWord = 5
 
 export const nodeWord = {
   /** The epoch of the last ring that the node has adopted, plus 1. */
@@ -53,15 +54,23 @@ export interface FrontShape {
   readonly slots: number
   readonly logs: number
   readonly logUnits: number
+  /** How many of the logs, at the end, take only the deletes for nodes that are stuck. */
+  readonly reserve?: number
 }
 
-/** `memoryBytes` is the size of one node's object buffer, which the front never exceeds. */
+/** `memoryBytes` is the size of one node's object buffer, which the logs outside the reserve never exceed. */
 export function frontShape(partitions: number, memoryBytes: number): FrontShape {
-  const logs = limits.frontLogs
-  const logBytes = Math.min(limits.frontLogBytesMax, memoryBytes / logs)
+  const reserve = limits.frontReserveLogs
+  const logBytes = Math.min(limits.frontLogBytesMax, memoryBytes / limits.frontLogs)
   // Every slot lies within one partition, and so has one primary.
   const slots = partitions * Math.ceil(slotsMin / partitions)
-  return { partitions, slots, logs, logUnits: Math.floor(logBytes / unitBytes) }
+  return {
+    partitions,
+    slots,
+    logs: limits.frontLogs + reserve,
+    logUnits: Math.floor(logBytes / unitBytes),
+    reserve,
+  }
 }
 
 /** Returns the offset of a node's words. */
@@ -97,7 +106,9 @@ export function frontBytes(shape: FrontShape): number {
 /** The pages of a log become resident when a writer first needs that log. */
 export function createFront(shape: FrontShape): SharedArrayBuffer {
   const memory = createSharedMemory('cache front', frontBytes(shape))
-  new Int32Array(memory, 0, 4).set([shape.partitions, shape.slots, shape.logs, shape.logUnits])
+  const header = new Int32Array(memory, 0, unitWords)
+  header.set([shape.partitions, shape.slots, shape.logs, shape.logUnits])
+  header[reserveWord] = shape.reserve ?? 0
   return memory
 }
 
@@ -115,7 +126,7 @@ const operandWords = new Int32Array(4)
 const operands = new BigInt64Array(operandWords.buffer)
 
 export class FrontMemory {
-  readonly shape: FrontShape
+  readonly shape: Required<FrontShape>
   readonly words: Int32Array
   /** The offset of the first slot. */
   readonly slotsWord: number
@@ -132,7 +143,7 @@ export class FrontMemory {
     this.pairs = new BigInt64Array(buffer, 0, byteLength / 8)
     this.bytes = Buffer.from(buffer, 0, byteLength)
     const [partitions = 0, slots = 0, logs = 0, logUnits = 0] = this.words
-    this.shape = { partitions, slots, logs, logUnits }
+    this.shape = { partitions, slots, logs, logUnits, reserve: this.words[reserveWord] as number }
     this.slotsWord = logAt(logs)
     this.uses = new Uint8Array(buffer, (this.slotsWord + slots * 2) * 4, slots)
     this.recordsWord = recordsWordOf(this.shape)

@@ -8,9 +8,16 @@ import type { NodeId } from '../../base/units.js'
 import { KeyWords } from '../../core/ring/key-words.js'
 import type { Ring } from '../../core/ring/ring.js'
 import { entryUnits } from '../../storage/buffer/layout.js'
-import { entryUnitsMin, isCounting, type PoolUse, poolLimit, poolUse } from '../../storage/buffer/pools.js'
+import {
+  emptyPool,
+  entryUnitsMin,
+  isCounting,
+  type PoolUse,
+  poolLimit,
+  poolUse,
+} from '../../storage/buffer/pools.js'
 import { drainingAt } from './memory.js'
-import { objectBytesOf } from './record-store.js'
+import { objectBytesOf } from './record-object.js'
 import type { FrontSlots } from './slots.js'
 
 /**
@@ -27,7 +34,9 @@ export interface CacheOnNode {
   readonly ring: Ring
   readonly node: NodeId
   readonly buffer: SharedArrayBuffer
-  /** Returns the size of the key's object in that buffer. */
+  /** The node's share of the budget, which applies until the node has learned of it. 0 without a budget. */
+  readonly share: number
+  /** Returns the size of the key's object in that buffer, unless it is a tombstone. */
   readonly storedBytes: (key: KeyWords) => number | undefined
 }
 
@@ -42,7 +51,7 @@ interface Growth {
 /** Returns undefined if the cache has no budget on this node. */
 export function useWithPending(slots: FrontSlots, cache: CacheOnNode): PoolUse | undefined {
   const { buffer, bucket } = cache
-  let use = poolUse(buffer, bucket)
+  let use = poolUse(buffer, bucket) ?? (cache.share > 0 ? emptyPool : undefined)
   if (use === undefined) return undefined
   const occupied = slots.occupiedSlots(cache.ring, cache.node)
   const growths: Growth[] = []
@@ -53,7 +62,7 @@ export function useWithPending(slots: FrontSlots, cache: CacheOnNode): PoolUse |
     const isSteady =
       after.objects === use.objects && after.bytes === use.bytes && after.evictions === use.evictions
     if ((isSettled && isSteady) || tries === triesMax || (tries > 1 && records > recordsMax))
-      return grown(after, growths, poolLimit(buffer, bucket))
+      return grown(after, growths, poolLimit(buffer, bucket) || cache.share)
     use = after
   }
 }
@@ -89,9 +98,14 @@ function growthOf(slots: FrontSlots, slot: number, { prefix, storedBytes }: Cach
     sought.hash = hash
     const stored = storedBytes(sought)
     growth.records++
-    growth.bytes += 8 * entryUnits(key.length, objectBytesOf(record))
-    if (stored === undefined) growth.objects++
-    else growth.bytes -= 8 * entryUnits(key.length, stored)
+    if (record.value !== undefined) {
+      growth.objects++
+      growth.bytes += 8 * entryUnits(key.length, objectBytesOf(record))
+    }
+    if (stored !== undefined) {
+      growth.objects--
+      growth.bytes -= 8 * entryUnits(key.length, stored)
+    }
   }
   return growth
 }
@@ -103,6 +117,9 @@ function grown(use: PoolUse, growths: readonly Growth[], limitBytes: number): Po
     objects += growth.objects
     bytes += growth.bytes
   }
+  // A node that has yet to apply the budget holds entries that it does not count.
+  objects = Math.max(0, objects)
+  bytes = Math.max(0, bytes)
   const share = Math.min(1, limitBytes / Math.max(1, bytes, objects * entryUnitsMin * 8))
   const kept = Math.floor(objects * share)
   return { objects: kept, bytes: Math.floor(bytes * share), evictions: use.evictions + objects - kept }

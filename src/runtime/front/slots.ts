@@ -126,13 +126,18 @@ export class FrontSlots {
    * Links a record, and returns the new length of the chain. That happens only if the slot has not changed
    * since `mayLink` returned true, however long the thread is stopped in between.
    */
-  link(slot: number, address: number, mayLink: () => boolean): number | 'full' | 'declined' {
+  link(
+    slot: number,
+    address: number,
+    mayLink: () => boolean,
+    lengthMax = chainMax,
+  ): number | 'full' | 'declined' {
     const { memory } = this
     for (;;) {
       const version = memory.load(slot + 1)
       const chain = memory.load(slot)
       const length = (chain & chainMax) + 1
-      if (length > chainMax) return 'full'
+      if (length > lengthMax) return 'full'
       if (!mayLink()) return 'declined'
       memory.words[memory.recordAt(address) + recordWord.previous] = chain >>> 8
       if (memory.swapSlot(slot, chain, version, (address << 8) | length)) return length

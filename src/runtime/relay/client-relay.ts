@@ -72,6 +72,7 @@ export class ClientRelay {
   private portable: PortableTransport | undefined
   private reads: RelayedReads | undefined
   private lastAsk = 0
+  private lastAnswered = 0
   private memoryUses = new Map<string, PoolUse>()
   private readonly knownCounters: Float64Array
   private readonly counting: NodeJS.Timeout
@@ -174,6 +175,7 @@ export class ClientRelay {
       case 'relay-told': {
         const settle = this.asks.get(message.call)
         this.asks.delete(message.call)
+        this.lastAnswered = Math.max(this.lastAnswered, message.call)
         settle?.(message.answer)
         return
       }
@@ -209,16 +211,25 @@ export class ClientRelay {
     this.clock[0] = news.clockMovedMs
   }
 
+  get isPortable(): boolean {
+    return this.options.start.isPortable
+  }
+
+  /** Returns a number that changes as the holder answers the requests that were sent before this call. */
+  progress(): () => number {
+    const { lastAsk } = this
+    return () => Math.min(lastAsk, this.lastAnswered)
+  }
+
   /** Returns the recent memory usage of a bucket that has its own `memory` budget. */
   memoryOf(bucket: string): PoolUse | undefined {
     return this.memoryUses.get(bucket)
   }
 
-  /** If the holder hangs, a load continues without its lease, but a change must not overtake a load. */
+  /** If the holder hangs, a load continues without its lease. A change waits until its own deadline. */
   private async askAboutLease(ask: Ask): Promise<Reply> {
     const replied = this.ask(ask)
-    if (ask.type === 'wait') return replied
-    if (ask.type === 'forbid-storing') return within(replied, { ms: holderMsMax, late: holderIsLate })
+    if (ask.type === 'wait' || ask.type === 'forbid-storing') return replied
     const reply = await within(replied, { ms: holderMsMax })
     if (reply === undefined && ask.type === 'take')
       void replied.then((lease) => typeof lease === 'object' && lease.isOwn && this.leases.release(lease))

@@ -22,7 +22,7 @@ import { decodeObject, encodeObject } from '../../core/versions/object-codec.js'
 import { clockTimestamp } from '../../core/versions/timestamp.js'
 import { copied, type ReadResult } from '../../storage/buffer/reader.js'
 import { bypassed, inFront } from '../front/client.js'
-import { objectOf } from '../front/record-store.js'
+import { objectOf } from '../front/record-object.js'
 import type { SharedReads } from '../shared/shared-reads.js'
 import { wall } from '../threads/clock.js'
 

@@ -47,6 +47,19 @@ export class BucketLimits {
     return pool === 0 || !pools.isOver(pool, arena.footprint(entryUnits(key.length, valueLength)))
   }
 
+  /** Whether the value alone exceeds the limit of the key's bucket. */
+  isTooLarge(key: Key, valueLength: number): boolean {
+    const { entries } = this
+    const { arena, pools } = entries
+    const pool = entries.poolFor(key)
+    return pool > 0 && arena.footprint(entryUnits(key.length, valueLength)) > pools.limitUnits(pool)
+  }
+
+  /** Counts a value that `isTooLarge` as evicted. */
+  countDropped(key: Key): void {
+    this.entries.pools.countEviction(this.entries.poolFor(key))
+  }
+
   /** The number of dropped objects that have a row, in buckets with a limit. */
   get rowDrops(): number {
     return this.entries.limitedRowDrops

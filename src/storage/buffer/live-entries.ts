@@ -8,9 +8,11 @@
 
 import { latin1Slice, viewIn } from '../../base/bytes.js'
 import type { HashList } from '../../base/hash-list.js'
+import { isOfCache } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
 import type { Key, Millis } from '../../base/units.js'
 import { hintByte } from '../../core/protocol/hint.js'
+import { isLoneTombstone, isVolatileEncoded } from '../../core/versions/encoded-object.js'
 import { Arena, isSmall, poolOf, type Queue } from './arena.js'
 import { Ghosts } from './ghosts.js'
 import {
@@ -173,9 +175,19 @@ export class LiveEntries {
     this.setFlag(headerWord.hasAllRows, value)
   }
 
-  /** The pool that new entries of this key go to. */
+  /** The pool of the key's bucket. */
   poolFor(key: Key): number {
     return this.pools.size === 0 ? 0 : this.pools.of(key)
+  }
+
+  /**
+   * The pool that this object goes to. A tombstone is kept apart if it has one replica, and its bucket has a
+   * limit or is a memory-only cache. Evicting it then cannot make another replica's value return.
+   */
+  poolForValue(key: Key, value: Uint8Array): number {
+    const pool = this.poolFor(key)
+    if (!isLoneTombstone(value, 0, value.length)) return pool
+    return pool > 0 || (isOfCache(key) && isVolatileEncoded(value)) ? this.pools.tombstones : pool
   }
 
   /**

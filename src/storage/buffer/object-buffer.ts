@@ -20,9 +20,9 @@ import { latin1Write, setBytes } from '../../base/bytes.js'
 import type { HashList } from '../../base/hash-list.js'
 import type { Key } from '../../base/units.js'
 import type { RowSignature } from '../../core/merkle/signature.js'
-import type { Located } from '../../core/versions/encoded-object.js'
+import { isLoneTombstone, type Located } from '../../core/versions/encoded-object.js'
 import { type Adoption, adoptMemory, dropFlushed, type IsIntact } from './adopt.js'
-import { mainQueue, poolOf, type Queue, smallQueue } from './arena.js'
+import { isSmall, mainQueue, poolOf, type Queue, smallQueue } from './arena.js'
 import { BucketLimits } from './bucket-limits.js'
 import {
   entryHeaderBytes,
@@ -156,7 +156,7 @@ export class ObjectBuffer extends UnflushedEntries {
     const units = entryUnits(key.length, value.length)
     if (units > arena.segmentUnits) return this.putLarge(key, hash, value, state, stored, units)
     let slot = this.findSlot(key, hash)
-    const queue = this.queueFor(slot, key, hash)
+    const queue = this.queueFor(slot, key, hash, value)
     if (!arena.hasRoom(units, queue) || (slot < 0 && this.objects >= index.objectsMax)) {
       const own = value.buffer === this.memory ? Buffer.from(value) : value
       // Making room may evict the current entry, and with it the signature of the row.
@@ -183,10 +183,15 @@ export class ObjectBuffer extends UnflushedEntries {
     return slot
   }
 
-  private queueFor(slot: number, key: Key, hash: number): Queue {
-    if (slot >= 0) return this.arena.queueOf(this.index.unit(slot))
-    const pool = this.poolFor(key)
-    return pool * 2 + (this.wasEvicted(hash, pool) ? mainQueue : smallQueue)
+  private queueFor(slot: number, key: Key, hash: number, value: Uint8Array): Queue {
+    if (slot < 0) {
+      const pool = this.poolForValue(key, value)
+      return pool * 2 + (this.wasEvicted(hash, pool) ? mainQueue : smallQueue)
+    }
+    const queue = this.arena.queueOf(this.index.unit(slot))
+    if (poolOf(queue) !== this.pools.tombstones && !isLoneTombstone(value, 0, value.length)) return queue
+    // A key that is deleted and written again keeps the queue that it has earned.
+    return this.poolForValue(key, value) * 2 + (isSmall(queue) ? smallQueue : mainQueue)
   }
 
   /** Makes room for an entry that fits in one segment. */

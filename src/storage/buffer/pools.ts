@@ -2,6 +2,9 @@
 // segments (arena.ts), and only they are evicted when the bucket exceeds its limit (trim.ts). Pool 0 holds
 // the entries of all other buckets.
 //
+// The last pool holds the tombstones of caches (`LiveEntries.poolForValue`). They must outlast the late
+// writes of their keys, but would push out live entries if they counted toward a cache's limit.
+//
 // Every pool except 0 has a record in shared memory with the bucket's name, limit and usage. The node writes
 // it, every thread reads it, and the node's next incarnation inherits it. Invariant: a record that has a name
 // also has its limit.
@@ -24,6 +27,9 @@ export const entryUnitsMin = 16.5
 /** A pool has one ghost for each this many bytes of its limit. */
 const bytesPerGhost = 448
 
+/** The share of a buffer's segments that the tombstones of caches may take. */
+const tombstoneShare = 1 / 16
+
 /** How much of one node's memory a bucket with a limit uses. */
 export interface PoolUse {
   readonly objects: number
@@ -33,9 +39,12 @@ export interface PoolUse {
   readonly evictions: number
 }
 
+export const emptyPool: PoolUse = { objects: 0, bytes: 0, evictions: 0 }
+
 export class Pools {
-  /** The number of pools in use, excluding pool 0. */
+  /** The number of pools in use, excluding pool 0 and `tombstones`. */
   size = 0
+  readonly tombstones: number
   private readonly rows: number
   private readonly byName = new Map<string, number>()
   /**
@@ -51,9 +60,11 @@ export class Pools {
   constructor(
     private readonly words: Int32Array,
     private readonly bytes: Buffer,
-    { pools }: Geometry,
+    { pools, segments, segmentUnits }: Geometry,
   ) {
     this.rows = pools
+    this.tombstones = pools
+    words[recordOf(pools) + poolWord.limitUnits] = segments * segmentUnits * tombstoneShare
     this.queueUnits = new Int32Array((pools + 1) * 2)
     for (let pool = 1; pool <= pools; pool++) {
       const name = nameAt(words, bytes, recordOf(pool))
@@ -86,8 +97,8 @@ export class Pools {
     const { words, bytes } = this
     let pool = this.named(name)
     const isNew = pool === 0
-    for (pool ||= 1; isNew && pool <= this.rows && words[recordOf(pool)] !== 0; ) pool++
-    if (pool > this.rows) return false
+    for (pool ||= 1; isNew && pool < this.tombstones && words[recordOf(pool)] !== 0; ) pool++
+    if (pool === this.tombstones) return false
     const record = recordOf(pool)
     words[record + poolWord.limitUnits] = Math.floor(limitBytes / 8)
     this.ghosts[pool] = undefined
@@ -115,9 +126,9 @@ export class Pools {
     this.lastPool = 0
   }
 
-  /** True for pool 0, and for a pool that belongs to a bucket. */
+  /** True for pool 0, for `tombstones`, and for a pool that belongs to a bucket. */
   isUsed(pool: number): boolean {
-    return pool === 0 || (pool <= this.rows && this.words[recordOf(pool)] !== 0)
+    return pool === 0 || pool === this.tombstones || (pool < this.rows && this.words[recordOf(pool)] !== 0)
   }
 
   // -- counts -------------------------------------------------------------------------------------------
@@ -179,9 +190,9 @@ export class Pools {
     return this.charge(pool) + wanted > this.limitUnits(pool)
   }
 
-  /** Once a pool reaches a third of its limit, it needs use counts. */
+  /** Once a bucket's pool reaches a third of its limit, it needs use counts. */
   needsUses(pool: number): boolean {
-    return this.charge(pool) * 3 > this.limitUnits(pool)
+    return pool !== this.tombstones && this.charge(pool) * 3 > this.limitUnits(pool)
   }
 
   ghostsOf(pool: number): Ghosts {

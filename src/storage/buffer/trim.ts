@@ -212,9 +212,10 @@ export function limitPools(
 
 /** Moves a slot's entry to its bucket's pool if it is in another one, and enforces that pool's limit. */
 export function settlePools(entries: LiveEntries, slot: number): void {
-  const { arena, index, pools } = entries
+  const { arena, index } = entries
   const unit = index.unit(slot)
-  const pool = pools.of(entries.key(unit))
+  const key = entries.key(unit)
+  const pool = entries.poolForValue(key, entries.value(unit, key.length))
   const old = arena.queueOf(unit)
   if (poolOf(old) !== pool) {
     const queue = pool * 2 + mainQueue

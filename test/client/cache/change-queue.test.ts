@@ -1,0 +1,109 @@
+// Tests the order of one thread's changes of a key, and the deadline that the steps of a change share.
+
+import { expect, test } from 'vitest'
+import { ChangeDeadline } from '../../../dist/client/cache/change-deadline.js'
+import { ChangeQueue } from '../../../dist/client/cache/change-queue.js'
+
+const fixed = (timeoutMs = 60_000) => new ChangeDeadline({ timeoutMs, isTimeoutElastic: false })
+const elastic = (timeoutMs: number) => new ChangeDeadline({ timeoutMs, isTimeoutElastic: true })
+const never = new Promise<never>(() => {})
+const block = (ms: number) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
+
+/** Each change lasts until the test ends it. A name that starts with "delete" is a delete. */
+function open() {
+  const queue = new ChangeQueue()
+  const applied: string[] = []
+  const running: { resolve(existed?: boolean): void; reject(error: Error): void }[] = []
+  const call = (name: string, key = 'key', deadline = fixed()) =>
+    queue.run('cache', key, {
+      isDelete: name.startsWith('delete'),
+      deadline,
+      apply() {
+        applied.push(name)
+        return new Promise((resolve, reject) => running.push({ resolve, reject }))
+      },
+    })
+  const next = async () => {
+    await expect.poll(() => running.length, { interval: 1 }).toBeGreaterThan(0)
+    return running.shift()
+  }
+  return { queue, applied, call, next }
+}
+
+test('of the changes that wait, only the last delete and the last set after it are applied', async () => {
+  const { applied, call, next } = open()
+  const names = ['set 1', 'set 2', 'delete 3', 'delete 4', 'set 5', 'set 6']
+  const calls = names.map((name) => call(name))
+  void call('set other', 'other key')
+  expect(applied).toEqual(['set 1', 'set other'])
+  for (let step = 0; step < 4; step++) (await next()).resolve(true)
+  const results = await Promise.all(calls)
+  expect(applied.slice(2)).toEqual(['delete 4', 'set 6'])
+  expect([results[2], results[3]]).toEqual([true, false])
+})
+
+test('a change that fails does not fail the next one, but fails the calls that it has superseded', async () => {
+  const { call, next } = open()
+  const outcomes = Promise.allSettled(['set 1', 'delete 2', 'set 3', 'set 4'].map((name) => call(name)))
+  ;(await next()).reject(new Error('first'))
+  ;(await next()).resolve(false)
+  ;(await next()).reject(new Error('last'))
+  expect((await outcomes).map((each) => each.reason?.message ?? each.value)).toEqual([
+    'first',
+    false,
+    'last',
+    'last',
+  ])
+})
+
+test('a superseded call keeps its own deadline', async () => {
+  const { call, next } = open()
+  void call('set 1')
+  const superseded = call('set 2', 'key', fixed(1))
+  void call('set 3')
+  ;(await next()).resolve()
+  await expect(superseded).rejects.toMatchObject({ code: 'deadline' })
+})
+
+test('a change that ends at once occupies nothing', () => {
+  const queue = new ChangeQueue()
+  const change = { isDelete: true, deadline: fixed(), apply: () => true }
+  expect([queue.run('cache', 'key', change), queue.run('cache', 'key', change)]).toEqual([true, true])
+})
+
+test('a set learns only of the invalidations that its thread has called after it', () => {
+  const { queue, call } = open()
+  void call('set 1')
+  queue.noteInvalidation([1])
+  const since = queue.invalidations
+  queue.noteInvalidation([2])
+  expect([1, 2, 3].map((slot) => queue.hasInvalidated([slot], since))).toEqual([false, true, false])
+})
+
+test('a request gets what the earlier steps have left of the timeout', async () => {
+  const timeoutOf = (deadline: ChangeDeadline) => deadline.request(async (timeout) => timeout)
+  const [lateFixed, lateElastic] = [fixed(60_000), elastic(60_000)]
+  lateElastic.noteDelay()
+  block(300)
+  expect(await timeoutOf(lateFixed)).toBeLessThanOrEqual(59_700)
+  expect(await timeoutOf(lateElastic)).toBeLessThanOrEqual(59_700)
+  lateElastic.noteProgress()
+  expect(await timeoutOf(lateElastic)).toBeUndefined()
+})
+
+test('only the default timeout excuses a pause of the thread, or a queue that moves', async () => {
+  const afterPause = (deadline: ChangeDeadline) => {
+    const waited = deadline.wait(new Promise((resolve) => setTimeout(resolve, 1_101, 'done')), 'the store')
+    return waited.catch(({ code }) => code)
+  }
+  const paused = [afterPause(fixed(1_100)), afterPause(elastic(1_100))]
+  block(1_200)
+  expect(await Promise.all(paused)).toEqual(['deadline', 'done'])
+
+  let steps = 0
+  const progress = () => Math.min(20, ++steps)
+  await expect(fixed(1).wait(never, 'the holder', { progress })).rejects.toThrow('the holder did not respond')
+  expect(steps).toBeLessThan(20)
+  await expect(elastic(5).wait(never, 'the holder', { progress })).rejects.toMatchObject({ code: 'deadline' })
+  expect(steps).toBeGreaterThan(20)
+})
