@@ -97,7 +97,7 @@ export type {
   TierEntry,
   TierSetOptions,
   UntypedCache,
-} from './client/cache/api.js'
+} from './client/cache/api/api.js'
 export type { HeldLock, Locking, LockOptions } from './client/lock/api.js'
 export type {
   Transacting,

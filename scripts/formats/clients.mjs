@@ -68,9 +68,9 @@ export async function locks() {
 }
 
 export async function caches() {
-  const { CacheEntry, kinds } = await load('client/cache/entry')
-  const { KeySpace, tagName } = await load('client/cache/key-space')
-  const { encodeFailure } = await load('client/cache/loader-error')
+  const { CacheEntry, kinds } = await load('client/cache/store/entry')
+  const { KeySpace, tagName } = await load('client/cache/store/key-space')
+  const { encodeFailure } = await load('client/cache/loading/loader-error')
   const { cacheBucket, databaseBucket, outcomesBucket } = await load('client/arguments/keys')
   const table = await load('runtime/shared/invalidations')
   const tier = await load('adapters/redis-tier/record')

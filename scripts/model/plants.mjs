@@ -9,7 +9,7 @@ const storageBugs = {
     },
   },
   "a cache's invalidations are not stored": {
-    'client/cache/persisted-invalidations.js': { 'PersistedInvalidations.keep': () => async () => {} },
+    'client/cache/store/persisted-invalidations.js': { 'PersistedInvalidations.keep': () => async () => {} },
   },
   'the redo log leaves out tombstones': {
     'runtime/commit/journal.js': {

@@ -49,7 +49,7 @@ export const cacheBucketPrefix = '@cache:'
 
 /**
  * The bucket that holds the outcomes of loads whose value was not cached, for calls in other threads
- * (client/cache/entries.ts).
+ * (client/cache/store/entries.ts).
  */
 export const outcomesBucket = '@loads'
 

@@ -21,10 +21,10 @@ import { checkClusterOptions } from '../../dist/client/arguments/options.js'
 import { fewKeysMax, narrowListingsMin } from '../../dist/client/bucket/list-demand.js'
 import { limitDefault as rangeLimit } from '../../dist/client/bucket/range-query.js'
 import { limitDefault as scanLimit } from '../../dist/client/bucket/scan.js'
-import { storeWaitMsMax } from '../../dist/client/cache/batch-stores.js'
-import { closeGraceMs } from '../../dist/client/cache/calls.js'
-import { CacheSettings } from '../../dist/client/cache/settings.js'
-import { tierGetMsMax } from '../../dist/client/cache/tier-get.js'
+import { storeWaitMsMax } from '../../dist/client/cache/loading/batch-stores.js'
+import { tierGetMsMax } from '../../dist/client/cache/loading/tier-get.js'
+import { closeGraceMs } from '../../dist/client/cache/thread/calls.js'
+import { CacheSettings } from '../../dist/client/cache/thread/settings.js'
 import {
   closeTimeoutMsDefault,
   forgetAfterMsDefault,

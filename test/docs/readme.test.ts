@@ -27,7 +27,7 @@ const headingsOf = (path: string) =>
 
 describe('the tables', () => {
   it('name every option of caches, and no other', () => {
-    const types = textOf('src/client/cache/api.ts')
+    const types = textOf('src/client/cache/api/api.ts')
     const real = ['Lifetime', 'CacheOptions'].flatMap((name) => {
       const body = new RegExp(`^export interface ${name}\\b.+\\n([\\s\\S]+?)^}`, 'm').exec(types)?.[1] ?? ''
       return [...body.matchAll(/^ {2}readonly (\w+)\??:/gm)].map(([, option]) => option)

@@ -3,7 +3,7 @@
 import type { Millis } from '../../base/units.js'
 import type { Conflicts } from '../../core/versions/object.js'
 import type { HomeSettings } from '../../replication/home-settings.js'
-import type { Cache, CacheOptions, UntypedCache } from '../cache/api.js'
+import type { Cache, CacheOptions, UntypedCache } from '../cache/api/api.js'
 import type { Locking } from '../lock/api.js'
 import type { Transacting } from '../transactions/api.js'
 import type { DataTypes } from '../types/api.js'

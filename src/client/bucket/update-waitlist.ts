@@ -8,7 +8,7 @@
 import type { Millis } from '../../base/units.js'
 import { clearTimeout, now, setTimeout } from '../../runtime/threads/clock.js'
 import { type Lease, type LeaseKey, Leases } from '../../runtime/threads/leases.js'
-import type { CacheTables } from '../cache/tables.js'
+import type { CacheTables } from '../cache/thread/tables.js'
 
 /** A thread that does not renew its place for this long loses it, so a hung thread cannot block others. */
 const placeMsMax: Millis = 1_000

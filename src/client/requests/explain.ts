@@ -21,7 +21,7 @@ import type { Exchange, Explanation } from '../api/reports.js'
 import { copyKey } from '../arguments/call-arguments.js'
 import { cacheBucket } from '../arguments/keys.js'
 import { BucketKeys } from '../bucket/bucket-keys.js'
-import type { Cache, CacheGetOptions, Loader } from '../cache/api.js'
+import type { Cache, CacheGetOptions, Loader } from '../cache/api/api.js'
 import type { ClusterCore } from '../cluster/core.js'
 
 /** If a node does not respond within this time, its records are omitted from the explanation. */

@@ -9,7 +9,7 @@ import type { Key, Millis } from '../../base/units.js'
 import { now } from '../../runtime/threads/clock.js'
 import type { Waitlist } from '../../transactions/ports.js'
 import { UpdateWaitlist } from '../bucket/update-waitlist.js'
-import type { CacheTables } from '../cache/tables.js'
+import type { CacheTables } from '../cache/thread/tables.js'
 import type { ClusterCore } from '../cluster/core.js'
 
 /** Each place takes a slot of the lease table, and a request if the thread is attached through the socket. */

@@ -1,6 +1,6 @@
 // The decoded values that one thread keeps, for all of its caches and buckets. This file decides which values
 // are worth their memory. Whether a value is still current is for its users to check (memo.ts and
-// ../cache/decoded-values.ts).
+// ../cache/store/decoded-values.ts).
 //
 // Keeping a value costs about as much as decoding it once more, so admission is by frequency, as in TinyLFU.
 // Reads are counted per version of a key: neither a scan nor a key that changes between reads keeps anything.

@@ -201,7 +201,7 @@ export class Invalidations {
     }
   }
 
-  /** Invalidates a key's slot (`keySlot`). client/cache/key-fences.ts explains `how`. */
+  /** Invalidates a key's slot (`keySlot`). client/cache/store/key-fences.ts explains `how`. */
   raiseKey(slot: number, wall: Millis, how: How = 'gone'): void {
     // The flag comes first, or a thread could decode the entry again after the change, and keep it.
     Atomics.store(this.integers, keysRaisedAt, 1n)

@@ -2,7 +2,7 @@
 
 import { runInNewContext } from 'node:vm'
 import { expect, test } from 'vitest'
-import { keyOfArguments } from '../../../dist/client/cache/argument-key.js'
+import { keyOfArguments } from '../../../dist/client/cache/memoize/argument-key.js'
 
 const keyOf = (...args: unknown[]) => Object.values(keyOfArguments(args)).join('')
 const dataOf = (...args: unknown[]) => keyOfArguments(args).data

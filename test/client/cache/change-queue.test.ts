@@ -1,8 +1,8 @@
 // Tests the order of one thread's changes of a key, and the deadline that the steps of a change share.
 
 import { expect, test } from 'vitest'
-import { ChangeDeadline } from '../../../dist/client/cache/change-deadline.js'
-import { ChangeQueue } from '../../../dist/client/cache/change-queue.js'
+import { ChangeDeadline } from '../../../dist/client/cache/changes/change-deadline.js'
+import { ChangeQueue } from '../../../dist/client/cache/changes/change-queue.js'
 
 const fixed = (timeoutMs = 60_000) => new ChangeDeadline({ timeoutMs, isTimeoutElastic: false })
 const elastic = (timeoutMs: number) => new ChangeDeadline({ timeoutMs, isTimeoutElastic: true })

@@ -1,7 +1,7 @@
 // Tests when the circuit breaker of caches opens and closes. The tests run its timer's callback themselves.
 
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { CircuitBreaker } from '../../../dist/client/cache/circuit-breaker.js'
+import { CircuitBreaker } from '../../../dist/client/cache/thread/circuit-breaker.js'
 
 /** Returns a breaker that is waiting for node 1, which hangs. Node 2 responds. */
 function waitingBreaker() {

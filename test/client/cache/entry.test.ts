@@ -2,7 +2,7 @@
 // invalidations.
 
 import { describe, expect, test } from 'vitest'
-import { CacheEntry, kinds } from '../../../dist/client/cache/entry.js'
+import { CacheEntry, kinds } from '../../../dist/client/cache/store/entry.js'
 import {
   createInvalidations,
   Invalidations,

@@ -2,8 +2,8 @@
 
 import { expect, test, vi } from 'vitest'
 import { limits } from '../../../dist/base/limits.js'
-import { decodeFailure } from '../../../dist/client/cache/loader-error.js'
-import { findOriginal, keepOriginal } from '../../../dist/client/cache/original-errors.js'
+import { decodeFailure } from '../../../dist/client/cache/loading/loader-error.js'
+import { findOriginal, keepOriginal } from '../../../dist/client/cache/loading/original-errors.js'
 import type { Load } from '../../../dist/index.js'
 import { errorOf, expectRefused, openShared } from '../helpers.js'
 import { openCallers } from './callers.js'

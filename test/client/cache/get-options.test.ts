@@ -2,7 +2,7 @@
 // in its shape.
 
 import { expect, test } from 'vitest'
-import { checkGetOptions, getShape } from '../../../dist/client/cache/options.js'
+import { checkGetOptions, getShape } from '../../../dist/client/cache/api/options.js'
 
 test.each(Object.keys(getShape))('an invalid %s is refused', (option) => {
   expect(() => checkGetOptions({ [option]: Symbol('wrong') })).toThrow(`${option} must be`)

@@ -1,7 +1,7 @@
 // Tests the tokens through which a memoized `delete` reaches the results for class instances.
 
 import { expect, test } from 'vitest'
-import { dataTag } from '../../../dist/client/cache/internal-tags.js'
+import { dataTag } from '../../../dist/client/cache/loading/internal-tags.js'
 import { clock } from '../../../dist/client/testing/testing.js'
 import { cacheWall } from '../../../dist/runtime/threads/clock.js'
 import { openSmall } from '../helpers.js'

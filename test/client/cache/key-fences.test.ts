@@ -1,7 +1,7 @@
 // Tests that the fences of one cache spare the others, and that earlier releases share them.
 
 import { expect, test } from 'vitest'
-import { KeyFences } from '../../../dist/client/cache/key-fences.js'
+import { KeyFences } from '../../../dist/client/cache/store/key-fences.js'
 import { createInvalidations, Invalidations } from '../../../dist/runtime/shared/invalidations.js'
 
 const keys = Array.from({ length: 10_000 }, (_, at) => `key ${at}`)

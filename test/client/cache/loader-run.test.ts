@@ -1,8 +1,8 @@
 // Tests the argument that a loader receives.
 
 import { expect, test } from 'vitest'
-import { CacheEntry, kinds, zeroTimes } from '../../../dist/client/cache/entry.js'
-import { LoaderRun } from '../../../dist/client/cache/loader-run.js'
+import { LoaderRun } from '../../../dist/client/cache/loading/loader-run.js'
+import { CacheEntry, kinds, zeroTimes } from '../../../dist/client/cache/store/entry.js'
 import { encodeValue } from '../../../dist/client/values/codec.js'
 
 test('a loader can spread its argument, and call keep without it', async () => {

@@ -4,7 +4,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { expect, test, vi } from 'vitest'
 import { limits } from '../../../dist/base/limits.js'
-import { BatchStores, lanesMax } from '../../../dist/client/cache/batch-stores.js'
+import { BatchStores, lanesMax } from '../../../dist/client/cache/loading/batch-stores.js'
 import { expectRefused, openShared, openSmall } from '../helpers.js'
 
 const cluster = await openShared()

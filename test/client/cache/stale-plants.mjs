@@ -1,12 +1,12 @@
 // Planted bugs. Each disables one of the checks by which a thread knows that a decoded value is still current
-// (client/cache/decoded-values.ts).
+// (client/cache/store/decoded-values.ts).
 
 /** `placeWord.node` of storage/buffer/reader.ts. */
 const nodeWord = 4
 const yes = () => () => true
 const no = () => () => false
 const memory = (method, plant) => ({
-  'client/cache/decoded-values.js': { [`DecodedMemory.${method}`]: plant },
+  'client/cache/store/decoded-values.js': { [`DecodedMemory.${method}`]: plant },
 })
 const reader = (method, plant) => ({ 'storage/buffer/reader.js': { [`ObjectReader.${method}`]: plant } })
 /**
@@ -14,7 +14,7 @@ const reader = (method, plant) => ({ 'storage/buffer/reader.js': { [`ObjectReade
  * then the key.
  */
 const without = (chosen) => ({
-  'client/cache/decoded-values.js': {
+  'client/cache/store/decoded-values.js': {
     'DecodedValues.keep': (keep) =>
       function (key, entry, value, slots, generation) {
         const rest = slots.filter((_, i, all) => !chosen(i, all.length))

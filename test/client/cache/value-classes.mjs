@@ -5,7 +5,7 @@ import { Decimal128, Long, ObjectId, UUID } from 'bson'
 import dayjs from 'dayjs'
 import Decimal from 'decimal.js'
 import { DateTime, Duration } from 'luxon'
-import { keyOfArguments } from '../../../dist/client/cache/argument-key.js'
+import { keyOfArguments } from '../../../dist/client/cache/memoize/argument-key.js'
 
 const seed = Number(process.argv[2])
 

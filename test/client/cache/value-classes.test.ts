@@ -9,7 +9,7 @@ import utc from 'dayjs/plugin/utc.js'
 import Decimal from 'decimal.js'
 import { DateTime, Duration } from 'luxon'
 import { expect, test } from 'vitest'
-import { keyOfArguments } from '../../../dist/client/cache/argument-key.js'
+import { keyOfArguments } from '../../../dist/client/cache/memoize/argument-key.js'
 
 for (const plugin of [utc, timezone, duration]) dayjs.extend(plugin)
 const time = '2026-03-01T20:00:00Z'

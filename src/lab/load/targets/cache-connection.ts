@@ -4,7 +4,7 @@
 // value therefore ends with the time at which its loader returned. A call that started earlier was a miss.
 
 import type { Millis } from '../../../base/units.js'
-import type { Cache } from '../../../client/cache/api.js'
+import type { Cache } from '../../../client/cache/api/api.js'
 import type { Receiver } from '../../../redis-client/pipe.js'
 import { now } from '../../../runtime/threads/clock.js'
 import { workloadError } from '../workload.js'

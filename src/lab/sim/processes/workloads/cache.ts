@@ -2,7 +2,7 @@
 // guarantees.
 
 import type { Millis } from '../../../../base/units.js'
-import type { Cache, CacheOptions } from '../../../../client/cache/api.js'
+import type { Cache, CacheOptions } from '../../../../client/cache/api/api.js'
 import { type Call, type Client, nothing, type Request } from '../history.js'
 import { pick } from '../plan.js'
 import { type CacheFacts, checkCache, everyKey } from './cache-checks.js'

@@ -1,0 +1,98 @@
+// The steps of a `set` or `delete` on this host: revoke the key's load, and then write to the store. A cache
+// with a tier runs them around its call of the tier (tier-changes.ts).
+//
+// Invariant: all steps of a change share its deadline.
+
+import type { KeyInput } from '../../api/api.js'
+import { type Entries, rethrowUnlessStoreFailure } from '../store/entries.js'
+import type { CacheEntry } from '../store/entry.js'
+import type { StoredKey } from '../store/key-space.js'
+import type { CacheTables } from '../thread/tables.js'
+import type { ChangeDeadline } from './change-deadline.js'
+import type { EntryChanges } from './entry-changes.js'
+import { revokeLoad } from './revocation.js'
+
+export interface ChangeContext {
+  readonly tables: CacheTables
+  readonly entries: Entries
+  readonly changes: EntryChanges
+  /** The invalidation slots of the cache and of the namespaces that contain the key. */
+  readonly scopeSlots: readonly number[]
+}
+
+/** Returns undefined if the value is stored at once. */
+export function setKey(
+  context: ChangeContext,
+  stored: StoredKey,
+  entry: CacheEntry,
+  deadline: ChangeDeadline,
+): Promise<undefined> | undefined {
+  const { key } = stored
+  const revoked = revokeLoad(context, stored, deadline)
+  if (revoked === undefined) return storeRevoked(context, key, entry, deadline)
+  return revoked.then((latest) => storeRevoked(context, key, renumbered(entry, latest), deadline))
+}
+
+/** The last step of a `set`. */
+export function storeRevoked(
+  context: ChangeContext,
+  key: KeyInput,
+  entry: CacheEntry,
+  deadline: ChangeDeadline,
+): Promise<undefined> | undefined {
+  return context.changes.set(key, pastFence(context, key, entry), deadline)
+}
+
+/** A copied table may have been missing an earlier invalidation, which must not void this entry. */
+export function renumbered(entry: CacheEntry, latest: number | undefined): CacheEntry {
+  return latest !== undefined && latest > entry.number ? entry.withNumber(latest) : entry
+}
+
+/** A `set` must not be voided by the fence for a load or a change that it has waited for. */
+function pastFence({ entries, scopeSlots }: ChangeContext, key: KeyInput, entry: CacheEntry): CacheEntry {
+  if (!entries.isFenced(key, entry)) return entry
+  const { last } = entries.invalidations
+  return entry.isVoid(entries.invalidations, scopeSlots) ? entry : entry.withNumber(last)
+}
+
+/**
+ * Removes a key with the outcome of its last load, and gives whether it had an entry. `isRare` is true if the
+ * key is usually missing, and then needs no tombstone.
+ */
+export function removeKey(
+  context: ChangeContext,
+  stored: StoredKey,
+  deadline: ChangeDeadline,
+  isRare = false,
+): boolean | Promise<boolean> {
+  const revoked = revokeLoad(context, stored, deadline)
+  if (revoked === undefined) return removeRevoked(context, stored, deadline, isRare)
+  return revoked.then(
+    () => removeRevoked(context, stored, deadline, isRare),
+    (error: unknown) => fenceInstead(context, stored, deadline, error),
+  )
+}
+
+function removeRevoked(
+  { entries, changes }: ChangeContext,
+  { key, text }: StoredKey,
+  deadline: ChangeDeadline,
+  isRare: boolean,
+): boolean | Promise<boolean> {
+  const existed = isRare && entries.isKnownMissing(key) ? false : changes.remove(key, deadline)
+  const outcome = changes.removeOutcome(text, deadline)
+  return outcome === undefined ? existed : Promise.all([existed, outcome]).then(() => existed)
+}
+
+/** The load is still waiting for its node. A socket client cannot fence without the holder either. */
+async function fenceInstead(
+  { tables, entries, changes }: ChangeContext,
+  { key, text }: StoredKey,
+  deadline: ChangeDeadline,
+  error: unknown,
+): Promise<boolean> {
+  rethrowUnlessStoreFailure(error)
+  if (tables.areCopies) throw error
+  await changes.confirm(entries.fenceWithOutcome(key, text), deadline)
+  return true
+}

@@ -1,0 +1,124 @@
+// Waits for a node of the cache front (runtime/front/): for room in its share of the logs, or for its
+// response to a message. A node that ignores the requests to drain for `stuckMs` is stuck, and is not
+// awaited.
+//
+// Invariant: a write that waits for room has sent nothing, so giving it up leaves nothing that could land
+// later.
+
+import { limits } from '../../../base/limits.js'
+import { getOrInsert } from '../../../base/maps.js'
+import { sleep } from '../../../base/retry.js'
+import type { Millis, NodeId } from '../../../base/units.js'
+import type { FrontClient, FrontWrite } from '../../../runtime/front/client.js'
+import { now, threadClock } from '../../../runtime/threads/clock.js'
+import { within } from '../../../runtime/threads/within.js'
+import { pace } from '../../requests/pace.js'
+import { tooManyRequests } from '../../requests/refusals.js'
+
+export const stuckMs: Millis = 1_000
+/** A pause of this thread counts as this long at most. */
+const tickMs: Millis = 200
+const pollMs: Millis = 1
+/** If a node drains for this long without making room, stuck nodes or other threads have all the logs. */
+const starvedMs: Millis = 2 * stuckMs
+
+export type RoomWait = Exclude<FrontWrite, 'full'> | 'stuck' | 'late'
+
+export interface WaitingWrite {
+  write(): FrontWrite
+  isLate(): boolean
+}
+
+interface Waiter extends WaitingWrite {
+  resolve(result: RoomWait | Promise<RoomWait>): void
+}
+
+/** Measures how long a node has been silent during one wait. */
+class NodeWatch {
+  /** The time since the wait began, without the pauses of this thread. */
+  waitedMs: Millis = 0
+  private progress: number
+  private silentSince: Millis = 0
+  private checkedAt: Millis = now()
+
+  constructor(
+    private readonly front: FrontClient,
+    private readonly node: NodeId,
+  ) {
+    this.progress = front.progressOf(node)
+    front.requestDrain(node)
+  }
+
+  isStuck(): boolean {
+    const { front, node } = this
+    const [at, progress] = [now(), front.progressOf(node)]
+    this.waitedMs += Math.min(tickMs, at - this.checkedAt)
+    this.checkedAt = at
+    if (progress !== this.progress) this.silentSince = this.waitedMs
+    this.progress = progress
+    if (this.waitedMs - this.silentSince >= stuckMs) front.markStuck(node, progress)
+    front.requestDrain(node)
+    return front.isStuck(node)
+  }
+}
+
+/** Resolves like `sent`, or to undefined once the node is stuck. The write may then still arrive later. */
+export async function unlessStuck(
+  front: FrontClient,
+  node: NodeId,
+  sent: Promise<boolean>,
+): Promise<boolean | undefined> {
+  for (const watch = new NodeWatch(front, node); ; ) {
+    const result = await within(sent, { ms: tickMs })
+    if (result !== undefined) return result
+    // After a change of holder, the write waits for the new nodes.
+    if (front.isReadOnly) return sent
+    if (watch.isStuck()) return undefined
+  }
+}
+
+/** This thread's writes that wait for each node, oldest first. */
+const queues = new WeakMap<FrontClient, Map<NodeId, Set<Waiter>>>()
+
+/** Repeats a write for which the front had no room. */
+export async function whenRoom(front: FrontClient, node: NodeId, write: WaitingWrite): Promise<RoomWait> {
+  if (front.isStuck(node)) return 'stuck'
+  const byNode = getOrInsert(queues, front, () => new Map<NodeId, Set<Waiter>>())
+  const queue = getOrInsert(byNode, node, () => new Set<Waiter>())
+  if (queue.size >= limits.requestsInFlightMax) throw tooManyRequests(queue.size)
+  return new Promise((resolve) => {
+    queue.add({ ...write, resolve })
+    if (queue.size === 1) void serve(front, node, queue)
+  })
+}
+
+/** Polls until the queue is empty, because a node wakes no thread when it has drained. */
+async function serve(front: FrontClient, node: NodeId, queue: Set<Waiter>): Promise<void> {
+  const watch = new NodeWatch(front, node)
+  for (let servedAt = 0, isFull = true; queue.size > 0; ) {
+    await (isFull ? sleep(threadClock, pollMs) : pace.nextTurn())
+    const isStuck = watch.isStuck() && !front.isReadOnly
+    const isBypassed = front.isReadOnly || watch.waitedMs - servedAt >= starvedMs
+    const ifFull = isStuck ? 'stuck' : isBypassed ? 'declined' : undefined
+    isFull = false
+    for (const waiter of queue) {
+      const result = attempt(waiter, ifFull)
+      isFull = result === undefined
+      if (result === undefined) break
+      if (result === 'stored') servedAt = watch.waitedMs
+      queue.delete(waiter)
+      waiter.resolve(result)
+      if (pace.isSpent()) break
+    }
+  }
+}
+
+/** Returns undefined if the write must go on waiting. */
+function attempt(waiter: Waiter, ifFull: RoomWait | undefined): RoomWait | Promise<never> | undefined {
+  try {
+    const result = waiter.write()
+    return result === 'full' ? (ifFull ?? (waiter.isLate() ? 'late' : undefined)) : result
+  } catch (error) {
+    return Promise.reject(error)
+  }
+}

@@ -1,0 +1,87 @@
+// Persists a cache's invalidation numbers for `keep: 'restart'`. Without them, invalidated entries would
+// become valid again after a restart. They are rows of the cache's own bucket, one for each slot that has
+// ever been invalidated.
+//
+// Invariant: an invalidation is acknowledged only after its numbers are on disk. A thread uses no entry from
+// shared memory until it has restored them.
+
+import { RingspunError } from '../../../base/errors.js'
+import { invalidationRowPrefix } from '../../../base/internal-key.js'
+import type { Millis } from '../../../base/units.js'
+import { type Invalidations, slotFromText, slotToText } from '../../../runtime/shared/invalidations.js'
+import type { ClusterBucket } from '../../bucket/bucket.js'
+import type { ClusterCore } from '../../cluster/core.js'
+
+/** The timeout for reading the persisted invalidations. It is long because a failure empties the cache. */
+const restoreMsMax: Millis = 60_000
+/** No application key starts with this prefix (key-space.ts). */
+const prefix = invalidationRowPrefix
+
+export class PersistedInvalidations {
+  readonly restored: Promise<void>
+  isRestored = false
+
+  /** Calls `invalidateAll` if the numbers cannot be read, so that the cache starts empty. */
+  constructor(
+    private readonly core: ClusterCore,
+    private readonly bucket: ClusterBucket<Uint8Array>,
+    private readonly invalidations: Invalidations,
+    invalidateAll: () => void,
+  ) {
+    this.restored = this.restore().then(
+      () => {
+        this.isRestored = true
+      },
+      (error: unknown) => {
+        // A client that has closed reads no more entries, and must not empty the cache for the others.
+        if (error instanceof RingspunError && error.code === 'closed') return
+        invalidateAll()
+        this.isRestored = true
+      },
+    )
+  }
+
+  private async restore(): Promise<void> {
+    const slots: number[] = []
+    for await (const { key, values } of this.bucket.scanEntries({
+      prefix,
+      keyType: 'text',
+      timeout: restoreMsMax,
+    })) {
+      const [row] = values
+      if (row === undefined) continue
+      const slot = slotFromText(key.slice(prefix.length))
+      this.invalidations.restore(slot, row)
+      slots.push(slot)
+    }
+    // After a failure, the next thread that opens the cache tries again.
+    if (slots.length > 0) this.removeExpiry(slots).catch(() => {})
+  }
+
+  /** Earlier versions gave the rows the cluster's default `ttl`, which an entry can outlive. */
+  private async removeExpiry(slots: readonly number[]): Promise<void> {
+    const rows = await this.bucket.getMany(slots.map((slot) => prefix + slotToText(slot)))
+    await this.keep(slots.filter((_, at) => rows[at]?.expiresAt !== 0))
+  }
+
+  /**
+   * Persists the numbers of these slots. Another thread may raise a slot concurrently, so the write is
+   * repeated until it matches the table.
+   */
+  async keep(slots: readonly number[]): Promise<void> {
+    // The cache may since have been reopened with `keep: 'process'`.
+    if (this.bucket.properties.durability === 'memory') return
+    await Promise.all(
+      slots.map(async (slot) => {
+        for (let kept: Buffer | undefined; ; ) {
+          const row = this.invalidations.row(slot)
+          if (kept?.equals(row) === true) return
+          await this.core.current.requests.continueCall(() =>
+            this.bucket.put(prefix + slotToText(slot), row, { dw: 1 }),
+          )
+          kept = row
+        }
+      }),
+    )
+  }
+}
