@@ -65,6 +65,24 @@ describe('imports', () => {
     )
   })
 
+  it('the folders of the cache import in one direction', () => {
+    const order = ['api', 'thread', 'store', 'changes', 'tier', 'loading', 'reads', 'memoize']
+    const rankOf = (path: string) => {
+      const [, folder] = /^src\/client\/cache\/(?:([a-z]+)\/)?/.exec(path) ?? [undefined, 'none']
+      return folder === undefined ? order.length : order.indexOf(folder)
+    }
+    expectNone(
+      src
+        .filter(({ path }) => path.startsWith('src/client/cache/'))
+        .flatMap((source) =>
+          importsOf(source)
+            .filter(({ from }) => from.startsWith('.'))
+            .filter(({ from }) => rankOf(resolveImport(source, from)) > rankOf(source.path))
+            .map(({ from, at }) => `${place(source, at)} imports ${from}, which is in a later folder`),
+        ),
+    )
+  })
+
   it('a file imports only from its own layer and earlier ones', () => {
     const faults: string[] = []
     for (const source of src) {
