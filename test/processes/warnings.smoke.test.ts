@@ -1,9 +1,9 @@
 // The log of each process that shares a cluster gets the lines that concern that process.
 
 import { execFile } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { expect, onTestFinished, test } from 'vitest'
-import { sendCommand } from '../../dist/cli/connect/send-command.js'
 import { Cluster, type SharedClusterOptions } from '../../dist/index.js'
 import { options, sharedDirectory } from './members.js'
 
@@ -45,9 +45,10 @@ test('with http: 0, the log of each process and the status give the address of t
   const { dashboard } = first.cluster.status()
   const line = `the dashboard is at ${dashboard}`
   expect((await fetch(`${dashboard}metrics`)).status).toBe(200)
-  expect(await sendCommand({ dir, host: '', port: 0, password: '' }, ['RS.STATUS'])).toMatchObject({
-    dashboard,
-  })
+  const program = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url))
+  expect((await promisify(execFile)(process.execPath, [program, 'status', '--dir', dir])).stdout).toContain(
+    line,
+  )
 
   const second = await open({ dir, shared: { ...given.shared, memory: 'socket' } })
   await expect.poll(() => second.linesWith('dashboard')).toEqual([line])
