@@ -4,6 +4,7 @@
 // Invariant: a link is derived from the child's record and written by compare-and-swap, so any process may
 // synchronize it at any time. A child leaves a transition only after its link has been synchronized.
 
+import { childFailed, childMissing, isDeferredFailure } from './deferred-failures.js'
 import { JobError } from './job-error.js'
 import type { JobQueue } from './queue.js'
 import {
@@ -40,8 +41,6 @@ export interface Family {
   readonly parentId: string
   readonly name: string
 }
-
-const incomplete = 'a child job is missing from the restored backup'
 
 export const textOf = ({ queue, id }: JobName) => `${queue}:${id}`
 export const stateOf = ({ list }: Link) => list.slice(0, list.indexOf(':')) as ChildState
@@ -93,13 +92,12 @@ export async function makeParent(queue: JobQueue, id: string, command: string): 
 
 // Links
 
-function outcomeOf({
-  job,
-  list,
-  end,
-  removal,
-}: StoredJob): Pick<Link, 'value' | 'isRemoved'> & { state: ChildState } {
-  const state = end?.state ?? removal?.from ?? list
+/** The job's list, apart from the transitions that end or remove it. */
+const settledListOf = ({ list, end, removal }: StoredJob) => end?.state ?? removal?.from ?? list
+
+function outcomeOf(child: StoredJob): Pick<Link, 'value' | 'isRemoved'> & { state: ChildState } {
+  const { job, removal } = child
+  const state = settledListOf(child)
   const { fpof, cpof, idof, rdof } = job.parent ?? {}
   if (state === 'completed') return { state: 'processed', value: job.returnvalue }
   if (state === 'failed' && fpof) return { state: 'failed' }
@@ -133,8 +131,9 @@ function derive(
   // Another process may have published that child meanwhile. Only a retry or a failure drops the result.
   const hasResult = link?.token === token && (known === 'processed' || known === 'ignored')
   if (hasResult && state === 'unprocessed' && child.list !== 'adding' && !isEnding) return undefined
-  // A restored child that lacks its own children fails without running, so its result is still the latest.
-  if (hasResult && child.job.failedReason === incomplete) return undefined
+  // A restored child that fails without running has not replaced its result. A retry drops the result first.
+  if (hasResult && settledListOf(child) === 'failed' && isDeferredFailure(child.job.failedReason))
+    return undefined
   // An attempt to add the child again was rolled back, which must not erase the earlier result.
   if (state === 'lost' && known !== 'unprocessed') return undefined
   if (state === 'lost' && link?.earlier !== undefined)
@@ -180,7 +179,7 @@ export async function updateParent(family: Family, name: JobName, child?: Stored
 
 async function applyLink(family: Family, link: Link, child: StoredJob | undefined): Promise<void> {
   const state = stateOf(link)
-  if (state === 'failed') await failParent(family, `child ${textOf(link.child)} failed`)
+  if (state === 'failed') await failParent(family, childFailed(textOf(link.child)))
   else if (state === 'ignored' && child?.job.parent?.cpof) await release(family, () => ({}))
   else if (state !== 'unprocessed') await releaseIfDone(family)
 }
@@ -267,7 +266,7 @@ export async function releaseIfDone(family: Family): Promise<void> {
     if (!isComplete && tries < 4) continue
     await release(family, ({ turn, job }) => {
       if (turn !== parent.turn) return undefined
-      return isComplete ? { releasedAt } : { job: { ...job, delay: 0, deferredFailure: incomplete } }
+      return isComplete ? { releasedAt } : { job: { ...job, delay: 0, deferredFailure: childMissing } }
     })
     return
   }

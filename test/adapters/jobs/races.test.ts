@@ -406,6 +406,38 @@ test.each([
   expect([await parent.getState(), values['bull:q:child']]).toEqual([state, result])
 })
 
+test('a running parent keeps the restored result of a child whose own child fails', async () => {
+  const store = new MemoryStore()
+  const { flows, take, completeNext } = await startProcess(store)
+  const node = (jobId: string, ...children: object[]) => ({
+    name: jobId,
+    queueName: 'q',
+    opts: { jobId, removeOnComplete: true, removeOnFail: true, failParentOnFailure: jobId !== 'parent' },
+    ...(children.length > 0 && { children }),
+  })
+  await flows.add(node('parent', node('child', node('grandchild', node('leaf')))))
+  await completeNext('leaf')
+  const restored = ['child', 'grandchild'].map((id) => [id, store.read(`job:bull:q:${id}`).value])
+  await completeNext('two')
+  await completeNext('one')
+  const parent = (await take()) as Job
+  // The result of the leaf is gone, so the grandchild fails without running, and then so does the child.
+  for (const [id, value] of restored) store.write(`job:bull:q:${id}`, value)
+  const other = await startProcess(store)
+  const failures = []
+  for (const _ of restored) {
+    const job = (await other.take()) as Job
+    failures.push(job.deferredFailure)
+    await job.moveToFailed(new Error(job.deferredFailure), 'token')
+  }
+  expect(failures).toEqual([
+    'a child job is missing from the restored backup',
+    'child bull:q:grandchild failed',
+  ])
+  expect(await parent.getChildrenValues()).toEqual({ 'bull:q:child': 'one' })
+  await parent.moveToCompleted('done', 'token', false)
+})
+
 test('a running parent keeps the restored result of a child whose own children are missing', async () => {
   const store = new MemoryStore()
   const { flows, take, completeNext } = await startProcess(store)
@@ -426,4 +458,43 @@ test('a running parent keeps the restored result of a child whose own children a
   await child.moveToFailed(new Error(child.deferredFailure), 'token')
   expect(await parent.getChildrenValues()).toEqual({ 'bull:q:child': 'one' })
   await parent.moveToCompleted('done', 'token', false)
+})
+
+test.each([
+  ['job stalled more than allowable limit', 'one'],
+  ['job started more than allowable limit', 'one'],
+  ['child process failed', undefined],
+])('a restored child that fails with "%s" leaves its parent the result %s', async (reason, result) => {
+  const store = new MemoryStore()
+  const { queue, addFlow, take, completeNext } = await startProcess(store)
+  const { job: parent } = await addFlow('sibling')
+  await take()
+  const opts = { jobId: 'child', failParentOnFailure: true, parent: { id: 'parent', queue: 'bull:q' } }
+  await queue.add('child', {}, opts)
+  const waiting = store.read('job:bull:q:child').value
+  await completeNext('one')
+  store.write('job:bull:q:child', waiting)
+  const child = (await (await startProcess(store)).take()) as Job
+  await child.moveToFailed(new Error(reason), 'token')
+  expect((await parent.getChildrenValues())['bull:q:child']).toBe(result)
+})
+
+test('a retried child that fails because of its own child withdraws its earlier result', async () => {
+  const { queue, flows, take, completeNext } = await startProcess(new MemoryStore())
+  const node = (jobId: string, ...children: object[]) => ({
+    name: jobId,
+    queueName: 'q',
+    opts: { jobId, failParentOnFailure: jobId !== 'parent' },
+    ...(children.length > 0 && { children }),
+  })
+  await flows.add(node('parent', node('child', node('grandchild'))))
+  await completeNext('leaf')
+  await completeNext('one')
+  const parent = (await take()) as Job
+  for (const id of ['grandchild', 'child']) await (await queue.getJob(id))?.retry('completed')
+  await ((await take()) as Job).moveToFailed(new Error('no'), 'token')
+  const child = (await take()) as Job
+  expect(child.deferredFailure).toBe('child bull:q:grandchild failed')
+  await child.moveToFailed(new Error(child.deferredFailure), 'token')
+  expect(await parent.getChildrenValues()).toEqual({})
 })
