@@ -32,7 +32,10 @@ export interface ConnectionLimits {
    * The maximum size of the input that waits for its clients to read, across all connections (read-ahead.ts).
    */
   readonly readAheadBytesMax: number
-  /** How long a client may read nothing while that memory is used up, if it holds a large share. */
+  /**
+   * How long a client may read nothing while that memory is used up, if it holds a large share. Only time
+   * distinguishes a paused reader from a blocking client, which would wait forever.
+   */
   readonly readAheadStallSecondsMax: number
   /** If more bytes of pub/sub messages are waiting, the client is disconnected immediately. */
   readonly pushBytesMax: number
@@ -69,7 +72,7 @@ export const connectionLimits: ConnectionLimits = {
   replyBytesTotalMax: 128 * MiB,
   outputStallSecondsMaxTight: 3,
   readAheadBytesMax: 128 * MiB,
-  readAheadStallSecondsMax: 10,
+  readAheadStallSecondsMax: 30,
   pushBytesMax: 32 * MiB,
   requestMsMax: 60_000,
   requestBytesPerSecond: 64 * 1024,

@@ -7,6 +7,7 @@
 // distinguishes a slow client from one that does not read at all.
 
 import type { Socket } from 'node:net'
+import type { SendQueues } from '../base/system/send-queues.js'
 import type { Millis } from '../base/units.js'
 import type { ReplyDraft } from './commands/command.js'
 import type { ConnectionLimits } from './connection-limits.js'
@@ -21,8 +22,12 @@ export class Output implements ReplyAccount {
   finishedBytes = 0
   /** The number of writes that the socket has completed. */
   writes = 0
-  /** For how many calls of `isStuck` in a row the client has read nothing. */
-  stalledSeconds = 0
+  /** For how many calls of `isStuck` in a row the socket has completed no write. */
+  private stalledSeconds = 0
+  /** For how many of them the connection has held too much input, and the client has read nothing at all. */
+  private overBudgetSeconds = 0
+  /** The size of the kernel's send queue at the last of those calls, if it was needed. */
+  private kernelBytes: number | undefined
   private draftBytes = 0
   /** The drafts waiting for memory. Each function retries its reservation, and returns true on success. */
   private waitingDrafts: (() => boolean)[] = []
@@ -51,7 +56,7 @@ export class Output implements ReplyAccount {
   }
 
   /** Whether the socket has been given everything that was encoded. */
-  get isFlushed(): boolean {
+  private get isFlushed(): boolean {
     return this.backlogBytes === 0
   }
 
@@ -176,18 +181,34 @@ export class Output implements ReplyAccount {
     this.progressAt = now
   }
 
-  /** Called once a second. Returns true when the client has read nothing for too long. */
-  isStuck(now: Millis, isClosing: boolean): boolean {
+  /**
+   * Called once a second. Returns true when the client has read nothing for too long. `isOverBudget` means
+   * that the connection holds too much input (read-ahead.ts).
+   */
+  isStuck(now: Millis, isClosing: boolean, isOverBudget: boolean, queues: SendQueues): boolean {
     if (this.hasProgressed || this.unsentBytes === 0) {
       this.hasProgressed = false
-      this.progressAt = now
+      this.noteReading(now)
       this.stalledSeconds = 0
+      this.kernelBytes = undefined
       return false
     }
-    const { outputBytesMax, outputStallMsMax, outputStallSecondsMaxTight } = this.limits
+    const { outputBytesMax, outputStallMsMax, outputStallSecondsMaxTight, readAheadStallSecondsMax } =
+      this.limits
     // Count calls rather than elapsed time, because this process itself may have been stalled.
     if (++this.stalledSeconds >= outputStallSecondsMaxTight && this.isTight) return true
-    return (isClosing || this.unreadBytes > outputBytesMax) && now - this.progressAt >= outputStallMsMax
+    const mustRead = isClosing || this.unreadBytes > outputBytesMax
+    if (!mustRead && !isOverBudget) return false
+    const before = this.kernelBytes ?? 0
+    this.kernelBytes = queues.bytesOf(this.socket)
+    if ((this.kernelBytes ?? before) < before) this.noteReading(now)
+    if (isOverBudget && ++this.overBudgetSeconds >= readAheadStallSecondsMax) return true
+    return mustRead && now - this.progressAt >= outputStallMsMax
+  }
+
+  private noteReading(now: Millis): void {
+    this.progressAt = now
+    this.overBudgetSeconds = 0
   }
 
   /** Drops what was not sent and returns the memory to the budget. Waiting drafts continue as abandoned. */

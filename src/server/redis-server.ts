@@ -6,6 +6,7 @@
 import { createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer, type TLSSocket } from 'node:tls'
 import { limits } from '../base/limits.js'
+import { SendQueues } from '../base/system/send-queues.js'
 import type { Millis } from '../base/units.js'
 import type { Cluster, GetResult } from '../client/api/api.js'
 import type { ValueReads } from '../owner/bucket/value-reads.js'
@@ -127,7 +128,8 @@ export function takeConnections(
   }
   const sweep = setInterval(() => {
     const now = Date.now()
-    for (const connection of connections.values()) connection.check(now)
+    const queues = new SendQueues()
+    for (const connection of connections.values()) connection.check(now, queues)
   }, checkEveryMs)
   sweep.unref()
   return { state, open: connections, take, sweep }

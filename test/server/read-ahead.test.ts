@@ -1,6 +1,8 @@
-// Tests clients that send a whole pipeline before they read any reply, as redis-py does.
+// Tests clients that send a whole pipeline before they read any reply, as redis-py does, or that read slowly.
 
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { SendQueues } from '../../dist/base/system/send-queues.js'
+import { Output } from '../../dist/server/output.js'
 import { ReadAhead, ReadAheadBudget } from '../../dist/server/read-ahead.js'
 import { Client, request, startServer } from './harness.js'
 
@@ -43,11 +45,69 @@ test('a pipeline beyond the budget is disconnected with a reason, and its memory
   const [{ budget }] = push.mock.contexts
   expect(await (await Client.open(server)).command('PING')).toBe('+PONG\r\n')
   expect(budget.bytes).toBeLessThan(1.1 * MiB)
-  check(5)
+  check(20)
   expect(lines).toEqual([])
   await expect.poll(() => check(1) && lines.join(), quickly).toMatch(/disconnected .* Send shorter pipelines/)
   expect(budget).toMatchObject({ bytes: 0, holders: 0 })
 })
+
+test('a half-closed client keeps its connection however late it reads', async () => {
+  const { server, client, received, check, lines } = await start()
+  const send = vi.spyOn(Output.prototype, 'send')
+  onTestFinished(() => send.mockRestore())
+  client.socket.end(pipeline)
+  await received(pipeline.length)
+  await expect.poll(() => send.mock.contexts[0].socket.readableEnded, quickly).toBe(true)
+  for (let minute = 0; minute < 3; minute++) {
+    vi.setSystemTime(Date.now() + 60_000)
+    check(1)
+  }
+  expect([server.connections, lines]).toEqual([1, []])
+  client.socket.resume()
+  expect((await client.receiveAll()) === replies).toBe(true)
+})
+
+test('the connection of a half-closed client ends only once the kernel has its last reply', async () => {
+  const { client } = await start()
+  const send = vi.spyOn(Output.prototype, 'send')
+  onTestFinished(() => send.mockRestore())
+  client.send(request('PING'))
+  await expect.poll(() => send.mock.contexts.length, quickly).toBe(1)
+  const [{ socket }] = send.mock.contexts
+  // A corked socket holds back its writes, as it does while the kernel's buffer is full.
+  socket.cork()
+  client.socket.end(request('PING'))
+  await expect.poll(() => socket.readableEnded, quickly).toBe(true)
+  expect(socket.writableEnded).toBe(false)
+  socket.uncork()
+  client.socket.resume()
+  expect(await client.receiveAll()).toBe('+PONG\r\n+PONG\r\n')
+})
+
+test.runIf(process.platform === 'linux')(
+  'a client that reads too slowly to complete a write is kept',
+  async () => {
+    const push = vi.spyOn(ReadAhead.prototype, 'push')
+    const send = vi.spyOn(Output.prototype, 'send')
+    onTestFinished(() => void vi.restoreAllMocks())
+    const { client, check, lines } = await start({ readAheadBytesMax: MiB })
+    client.send(pipeline)
+    await expect.poll(() => push.mock.contexts[0]?.isOverBudget, quickly).toBe(true)
+    const queued = () => new SendQueues().bytesOf(send.mock.contexts[0].socket)
+    for (let round = 0; round < 3; round++) {
+      check(20)
+      const before = queued()
+      await expect
+        .poll(() => {
+          client.socket.read(16_384)
+          return queued()
+        }, quickly)
+        .not.toBe(before)
+    }
+    expect(lines).toEqual([])
+    client.socket.destroy()
+  },
+)
 
 test('only a client that has stopped reading is read ahead, and only the largest are over budget', async () => {
   const budget = new ReadAheadBudget(MiB)
