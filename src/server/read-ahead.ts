@@ -2,8 +2,9 @@
 // as redis-py sends its whole pipeline before it reads, so backpressure alone would deadlock it. The input is
 // kept rather than its replies, which can be far larger and would take the memory of other clients' replies.
 //
-// Invariants: the input stays in order. All connections together hold at most `readAheadBytesMax`, plus one
-// socket read each. When that is used up, the largest holders are disconnected unless they read.
+// Invariants: the input stays in order. When all connections together hold `readAheadBytesMax`, the largest
+// holders are disconnected unless they read. A slow reader can keep its share for long, so the others may
+// exceed the limit by half, plus one socket read each.
 
 import { clearTimeout, setTimeout } from '../base/system/real-time.js'
 import type { Millis } from '../base/units.js'
@@ -24,6 +25,12 @@ export class ReadAheadBudget {
   get isExhausted(): boolean {
     return this.bytes >= this.bytesMax
   }
+
+  /** Whether a connection that holds this many bytes may take more. */
+  hasRoomFor(held: number): boolean {
+    if (!this.isExhausted) return true
+    return held * this.holders < this.bytesMax && this.bytes < this.bytesMax * 1.5
+  }
 }
 
 export class ReadAhead {
@@ -43,7 +50,7 @@ export class ReadAhead {
 
   /** Whether the socket should be read although no request can start. */
   get wantsInput(): boolean {
-    return this.isBlocked && !this.budget.isExhausted
+    return this.isBlocked && this.budget.hasRoomFor(this.bytes)
   }
 
   /** Whether the budget is used up, and this connection holds at least an equal share of it. */
