@@ -5,6 +5,7 @@
 
 import type { Millis } from '../base/units.js'
 import { finishCalls } from '../client/requests/finish-calls.js'
+import { supervisorThread } from '../core/protocol/address.js'
 import type { LocalCluster } from '../owner/cluster/cluster.js'
 import { now } from '../runtime/threads/clock.js'
 import { pollUntil } from '../runtime/threads/poll-until.js'
@@ -17,6 +18,7 @@ const standbyMsMax: Millis = 10_000
 const checkEveryMs: Millis = 1_000
 const quietMs: Millis = 300
 const flushMsMax: Millis = 5_000
+const writeKinds = ['put', 'delete', 'expire'] as const
 
 /** Resolves when a standby has asked for the directory, or when none is to be expected. */
 export async function awaitStandby(listener: HolderListener): Promise<void> {
@@ -26,15 +28,17 @@ export async function awaitStandby(listener: HolderListener): Promise<void> {
     if ((await pollUntil(isOver, checkEveryMs)) || !isSpawning(listener.folder)) return
 }
 
-/** Resolves once no process is writing, so that a longer wait for the standby would help nobody. */
+/** Resolves once no attached process is writing, so that a longer wait for the standby would help nobody. */
 export async function awaitQuiet({ core }: LocalCluster, listener: HolderListener): Promise<void> {
   const { counters } = core.current.caches
   const writes = {
     get acknowledged(): number {
-      return counters.operations('put', 'ok') + counters.operations('delete', 'ok')
+      const all = writeKinds.reduce((sum, kind) => sum + counters.operations(kind, 'ok'), 0)
+      // This thread writes for the Redis clients of a server, which lose their connections either way.
+      return all - counters.acknowledgedWrites(supervisorThread)
     },
   }
-  await finishCalls(writes, listener.hasSuccessor, quietMs)
+  await finishCalls(writes, () => listener.hasSuccessor() || !listener.isUsed, quietMs)
   // The standby finishes loading while the nodes shut down, and reads continue as after a crash.
   if (listener.isUsed && isSpawning(listener.folder)) listener.expectSuccessor()
 }

@@ -5,7 +5,7 @@ import type { ClusterOptions } from '../client/api/api.js'
 import type { LocalCluster } from '../owner/cluster/cluster.js'
 import { openCluster } from '../owner/cluster/open-cluster.js'
 import { hasClients } from './client-marks.js'
-import { awaitStandby, releaseDirectory } from './handover.js'
+import { awaitQuiet, awaitStandby, releaseDirectory } from './handover.js'
 import { checkOpening, openHolderFolder } from './holder-folder.js'
 import { HolderListener } from './holder-listener.js'
 import { type OfferedMemory, offerMemories } from './mapped-memories.js'
@@ -15,6 +15,11 @@ interface ServedDirectory {
   readonly cluster: LocalCluster
   /** Resolves, with a reason for the log, when `ringspun stop` has asked for a shutdown. */
   readonly stopped: Promise<string>
+  /**
+   * Starts the handover, and resolves when the cluster should close. Once `interrupted` has resolved, it
+   * waits only while attached processes keep writing.
+   */
+  awaitSuccessor(interrupted: Promise<unknown>): Promise<void>
   close(): Promise<void>
 }
 
@@ -53,11 +58,16 @@ export async function serveDirectory(
     throw error
   })
   listener.open(cluster, log)
+  let handover: Promise<void> | undefined
+  const awaitSuccessor = (interrupted: Promise<unknown>) => {
+    handover ??= Promise.race([awaitStandby(listener), interrupted.then(() => awaitQuiet(cluster, listener))])
+    return handover
+  }
   const close = async () => {
-    await awaitStandby(listener)
+    await (handover ?? awaitStandby(listener))
     await releaseDirectory(cluster, listener)
   }
-  return { cluster, stopped, close }
+  return { cluster, stopped, awaitSuccessor, close }
 }
 
 // Offers this process's cluster to other processes, through a socket and, if the system supports it, shared

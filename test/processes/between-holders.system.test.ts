@@ -90,8 +90,11 @@ describe.runIf(process.platform === 'linux')('between two holders', () => {
 
   test('the holder counts as quiet only once the writes have stopped', async () => {
     let [writes, isWriting] = [0, true]
-    const counters = { operations: () => (isWriting ? ++writes : writes) }
-    const quiet = awaitQuiet({ core: { current: { caches: { counters } } } }, { hasSuccessor: () => false })
+    const counters = { operations: () => (isWriting ? ++writes : writes), acknowledgedWrites: () => 0 }
+    const quiet = awaitQuiet(
+      { core: { current: { caches: { counters } } } },
+      { hasSuccessor: () => false, isUsed: true },
+    )
     expect(await Promise.race([quiet, sleep(500, 'waiting')])).toBe('waiting')
     isWriting = false
     await quiet

@@ -1,8 +1,8 @@
 // `ringspun serve`: runs a cluster in this process and serves it over the Redis protocol. It prints one line
 // to standard output when it is ready, and logs to standard error.
 //
-// SIGTERM, SIGINT and SIGHUP shut the cluster down gracefully. A second signal exits immediately, which loses
-// no more data than a crash would.
+// SIGTERM, SIGINT and SIGHUP shut the cluster down gracefully. The ports stay open while an attached process
+// starts a successor. A second signal exits immediately, which loses no more data than a crash would.
 
 import { sleep } from '../../base/retry.js'
 import type { ClusterOptions } from '../../client/api/api.js'
@@ -249,8 +249,13 @@ async function serveUntilSignal(args: readonly string[]): Promise<number> {
   const also = `${socket === undefined ? '' : ` socket=${socket}`}${monitor === undefined ? '' : ` http=${monitor.host}:${monitor.port}`}`
   print([`ringspun ready resp=${server.host}:${server.port} nodes=${nodes} pid=${process.pid}${also}`])
   const reason = await Promise.race([signal, served.stopped, lost])
-  if (typeof reason === 'string') log('info', `${reason}: closing the cluster`)
-  else await sleep(threadClock, lostDirectoryLingerMs)
+  if (typeof reason === 'string') {
+    log('info', `${reason}: closing the cluster`)
+    // PM2 sends SIGINT, and kills the process 1.6 seconds later.
+    await served.awaitSuccessor(
+      new Promise((resolve) => signal.then((name) => name === 'SIGINT' && resolve(name))),
+    )
+  } else await sleep(threadClock, lostDirectoryLingerMs)
   await monitor?.close()
   await server.close()
   await served.close()

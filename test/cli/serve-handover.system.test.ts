@@ -1,0 +1,46 @@
+// `ringspun serve` keeps its port open while it waits for a successor.
+
+import { join } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
+import { serveDirectory } from '../../dist/processes/serve-directory.js'
+import { lockFile, unlockFile } from '../../dist/storage/file-lock.js'
+import { openMembers, options } from '../processes/members.js'
+import { isWindows } from '../support/platform.js'
+import { Connection, serve, temporary } from './helpers.js'
+
+/** Attaches a process, and holds the spawn lock, so that its standby seems to be loading. */
+async function attachSlowSuccessor(dir: string) {
+  const { members } = await openMembers(1, { dir })
+  const lock = lockFile(join(dir, 'processes', 'begin')) as number
+  onTestFinished(() => unlockFile(lock))
+  return members[0]
+}
+
+test.skipIf(isWindows)('the Redis port serves while the successor is loading', async () => {
+  const dir = temporary()
+  const server = await serve('--dir', dir, '--nodes', '3', '--partitions', '16', '--memory', '32')
+  const member = await attachSlowSuccessor(dir)
+  const ended = server.end('SIGTERM')
+  await expect.poll(server.stderr).toContain('SIGTERM: closing the cluster')
+  const connection = await Connection.open(server.port)
+  expect([await connection.say('SET', 'k', 'v'), await connection.say('GET', 'k')]).toEqual(['OK', 'v'])
+  await member.kill()
+  expect((await ended).status).toBe(0)
+})
+
+test("after SIGINT, the writes of a server's own thread do not prolong the wait", async () => {
+  const dir = temporary()
+  const served = await serveDirectory({ ...options, dir, threads: 0, log: () => {} })
+  const member = await attachSlowSuccessor(dir)
+  let isOver = false
+  void served.awaitSuccessor(Promise.resolve()).then(() => (isOver = true))
+  // Each write is followed by 20 ms without one, so the wait for the standby would outlast 200 of them.
+  let writes = 0
+  for (; !isOver; writes++) {
+    await served.cluster.bucket('default').put('k', writes, { dw: 0 })
+    await new Promise((resolve) => setTimeout(resolve, 20))
+  }
+  await member.kill()
+  await served.close()
+  expect(writes).toBeLessThan(200)
+})
