@@ -76,6 +76,11 @@ function liveMarks(folder: string): { readonly path: string; readonly protocol: 
   return live
 }
 
+/** Removes the files of the clients that have exited without closing the cluster. */
+export function removeStaleMarks(folder: string): void {
+  liveMarks(folder)
+}
+
 export function protocolsInUse(folder: string): number[] {
   return liveMarks(folder).map(({ protocol }) => protocol)
 }

@@ -11,10 +11,10 @@ import { join } from 'node:path'
 import type { Millis } from '../base/units.js'
 import { decideVersion, type LogLevel, type Route, type ToAttached } from '../client/attach/handle.js'
 import type { LocalCluster } from '../owner/cluster/cluster.js'
-import { now } from '../runtime/threads/clock.js'
+import { now, setTimeout } from '../runtime/threads/clock.js'
 import { removeChangeFiles } from '../storage/change-file.js'
 import { isDiskFull } from '../storage/store.js'
-import { optionsInUse, protocolsInUse } from './client-marks.js'
+import { optionsInUse, protocolsInUse, removeStaleMarks } from './client-marks.js'
 import {
   compareReleases,
   type Greeting,
@@ -48,6 +48,8 @@ export interface HolderEvents {
 
 /** The maximum number of log lines that are buffered until a process attaches. */
 const linesMax = 200
+/** The kernel may close the socket of a killed process before it releases the lock on its mark. */
+const unlockedAfterMs: Millis = 1_000
 
 export class HolderListener {
   private readonly server: Server
@@ -261,6 +263,7 @@ export class HolderListener {
     port.once('close', () => {
       this.ports.delete(port)
       this.invitations.delete(port)
+      setTimeout(() => this.isClosing || removeStaleMarks(this.folder), unlockedAfterMs).unref()
       const leftAt = now()
       this.lingersUntil = Math.max(this.lingersUntil, leftAt + lingerMs)
       if (this.ports.size === 0) this.events?.onLastDetach(this.lingersUntil - leftAt)
