@@ -8,9 +8,10 @@
 // fields that it does not know.
 
 import type { Socket } from 'node:net'
-import { RingspunError } from '../base/errors.js'
+import { RingspunError, withRemedy } from '../base/errors.js'
 import { attempt } from '../base/system/attempt.js'
 import { runtime } from '../base/system/node-process.js'
+import { commonFormat, writtenFormat } from '../base/system/serialization.js'
 import type { MemoryName } from '../base/system/shared-pages.js'
 import { clientProtocol, memoryFormat, messageVersion, version } from '../base/version.js'
 
@@ -24,6 +25,8 @@ interface PeerInfo {
   readonly process: number
   /** Absent for Node.js. Runtimes do not share a monotonic clock, so their deadlines cannot be compared. */
   readonly runtime?: string
+  /** The format of the messages that follow the greeting (serialization.ts). Absent for the common one. */
+  readonly serialization?: number
 }
 
 export interface Greeting extends PeerInfo {
@@ -70,6 +73,7 @@ export interface GreetingResponse extends PeerInfo {
 
 const lineBytesMax = 64 * 1024
 const newline = 10
+const serialization = writtenFormat()
 
 export const ownRelease: PeerInfo = {
   ringspun: version,
@@ -78,6 +82,7 @@ export const ownRelease: PeerInfo = {
   clientProtocols: [clientProtocol],
   process: process.pid,
   ...(runtime !== 'node' && { runtime }),
+  ...(serialization !== commonFormat && { serialization }),
 }
 
 export type Wants = Omit<Greeting, keyof PeerInfo>
@@ -119,8 +124,15 @@ function parse<S extends PeerInfo>(line: string): S | undefined {
 }
 
 /** Whether the two processes can use one cluster. */
-export function isCompatible({ clientProtocols: theirs, runtime: runsOn = 'node' }: PeerInfo): boolean {
-  return Array.isArray(theirs) && theirs.includes(clientProtocol) && runsOn === runtime
+export function isCompatible(peer: PeerInfo): boolean {
+  const { clientProtocols: theirs, runtime: runsOn = 'node' } = peer
+  const hasProtocol = Array.isArray(theirs) && theirs.includes(clientProtocol)
+  return hasProtocol && runsOn === runtime && hasSameSerialization(peer)
+}
+
+/** Whether each of the two processes can deserialize the messages of the other. */
+export function hasSameSerialization({ serialization: theirs = commonFormat }: PeerInfo): boolean {
+  return theirs === serialization
 }
 
 /** Whether each of the two processes can read what the other writes to memory and to mailboxes. */
@@ -150,6 +162,13 @@ export function refusedBy(dir: string, response: GreetingResponse): RingspunErro
   if (theirs !== runtime) {
     const text = `the holder of ${dir} (process ${holder}) runs on ${theirs}, but this process runs on ${runtime}`
     return new RingspunError('holder-version', text, { dir, holder, version: ringspun })
+  }
+  if (!hasSameSerialization(response)) {
+    const text = `the holder of ${dir} (process ${holder}) uses V8's serialization format ${response.serialization ?? commonFormat}, but this process uses format ${serialization} on Node.js ${process.versions.node}`
+    return withRemedy(
+      new RingspunError('holder-version', text, { dir, holder, version: ringspun }),
+      'run all processes on the same major version of Node.js, or upgrade ringspun to a release that supports both versions',
+    )
   }
   const which = ringspun === version ? `another build of ringspun ${version}` : `ringspun ${ringspun}`
   const text = `the holder of ${dir} (process ${holder}) runs ${which}, which has no client protocol in common with this process's ringspun ${version}`

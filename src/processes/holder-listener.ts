@@ -19,6 +19,7 @@ import {
   compareReleases,
   type Greeting,
   hasSameLayout,
+  hasSameSerialization,
   isCompatible,
   lineOf,
   ownRelease,
@@ -220,6 +221,8 @@ export class HolderListener {
     } else if (isCompatible(greeting)) this.attach(socket, greeting)
     // The clients of the previous holder may not have reconnected yet.
     else if (this.isIdle && protocolsInUse(this.folder).length === 0) this.yieldTo(socket)
+    else if (!hasSameSerialization(greeting))
+      refuse(socket, 'its Node.js uses another V8 serialization format')
     else refuse(socket, `its clients cannot run beside ringspun ${greeting.ringspun}`)
   }
 

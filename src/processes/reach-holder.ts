@@ -19,7 +19,14 @@ import { ownThreadId } from '../runtime/threads/rendezvous.js'
 import { isDataDirectoryFree, processesDirectory } from '../storage/data-directory.js'
 import { lockFile, unlockFile } from '../storage/file-lock.js'
 import { checkClients } from './client-marks.js'
-import { type GreetingResponse, lineOf, readLine, refusedBy, type Wants } from './greeting.js'
+import {
+  type GreetingResponse,
+  hasSameSerialization,
+  lineOf,
+  readLine,
+  refusedBy,
+  type Wants,
+} from './greeting.js'
 import {
   aloneFolderOf,
   checkOwner,
@@ -103,7 +110,8 @@ async function reachHolder(target: HolderTarget): Promise<SocketPort> {
   const more = { ...(memory !== undefined && { memory }), ...(http !== undefined && { http }) }
   const own = { deployment: deploymentId(), installedAt, isWorker: ownThreadId !== 0 }
   const wants = { wants: 'attach', lingerMs, mayHold, ...own, ...more } as const
-  const find = () => findHolder(dir, folder, wants)
+  let hasSpawned = false
+  const find = () => findHolder(dir, folder, wants, hasSpawned)
   let unreportedExits = 0
   const spawn = async () => {
     const other = await whenFree(dir, find)
@@ -111,6 +119,7 @@ async function reachHolder(target: HolderTarget): Promise<SocketPort> {
     checkClients(folder)
     const opening = spawnHolder(folder, dir, holderOptions())
     const hasOpened = await unlessHolderHangs(folder, opening).catch(unlessLocked)
+    hasSpawned = true
     if (!hasOpened && ++unreportedExits === unreportedExitsMax) throw holderFailed(folder)
     return undefined
   }
@@ -224,10 +233,21 @@ async function whenFree<R>(dir: string, find: () => Promise<R | undefined>): Pro
  * Connects to the holder, or returns undefined if none is listening. If the holder is shutting down, this
  * waits for it to exit first.
  */
-async function findHolder(dir: string, folder: string, wants: Wants): Promise<SocketPort | undefined> {
+async function findHolder(
+  dir: string,
+  folder: string,
+  wants: Wants,
+  hasSpawned = false,
+): Promise<SocketPort | undefined> {
   const socket = await connectToHolder(folder)
   if (socket === undefined) return undefined
   const response = await greet(folder, socket, wants)
+  // A holder of release 0.7.0 or earlier accepts a process whose messages it cannot read. A newer one yields
+  // if it is unused, which does not help if this process would start the same Node.js again.
+  if (response && !hasSameSerialization(response) && (response.state === 'open' || hasSpawned)) {
+    socket.destroy()
+    throw refusedBy(dir, response)
+  }
   if (response?.state === 'open') {
     const { memory } = response
     if (memory === undefined || obstacleTo(memory) === undefined)

@@ -1,7 +1,7 @@
 // The equivalent of a MessagePort between two processes: it delivers plain-data messages over a socket, in
 // order. Shared memory is passed by name.
 //
-//     u32 length | the message, serialized by node:v8
+//     u32 length | the message, serialized by node:v8 (base/system/serialization.ts)
 //     u32 length | u8 1 | the bytes of `relay-reads`, whose serialization would cost more than the reads
 //
 // Invariant: messages sent before `close` are delivered if the other side reads them within `flushMsMax`, and
@@ -10,8 +10,8 @@
 import { EventEmitter } from 'node:events'
 import type { Socket } from 'node:net'
 import { types } from 'node:util'
-import { deserialize, serialize } from 'node:v8'
 import { freshBytes } from '../base/bytes.js'
+import { deserialize, serialize } from '../base/system/serialization.js'
 import type { Millis } from '../base/units.js'
 import { isPlainObject } from '../client/arguments/call-arguments.js'
 import type { AttachPort } from '../client/attach/handle.js'

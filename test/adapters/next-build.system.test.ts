@@ -36,7 +36,7 @@ function build() {
     const handler = new (nextIncrementalCacheHandler(bucket))(server)
     return Object.assign(handler, { html: async (key: string) => (await handler.get(key, {}))?.value.html })
   }
-  return { write, start }
+  return { root, write, start }
 }
 
 test('prerendered routes are served even without a bucket, until another build replaces them', async () => {
@@ -58,6 +58,15 @@ test('a regenerated route keeps its new version if the bucket loses or refuses i
     await server.set('/about', value, {})
     for (const each of [server, start()]) expect((await each.get('/about', {})).value).toEqual(value)
   }
+})
+
+test('a regenerated route is readable if it was saved in serialization format 16', async () => {
+  const { root, start } = build()
+  await start().set('/about', { html: 'new' }, {})
+  const folder = `${root}/.next/server/ringspun`
+  for (const name of fs.readdirSync(folder))
+    fs.writeFileSync(join(folder, name), fs.readFileSync(join(folder, name)).fill(16, 1, 2))
+  expect(await start().html('/about')).toBe('new')
 })
 
 test('a revalidated route stays outdated if the bucket loses the tag', async () => {

@@ -4,8 +4,8 @@
 //
 // Invariant: only messages from and to the client cross. Those between actors can therefore change freely.
 
-import { deserialize, serialize } from 'node:v8'
 import { limits } from '../../base/limits.js'
+import { deserialize, serialize } from '../../base/system/serialization.js'
 import type { NodeId } from '../../base/units.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import { crossThreadTypes, refusalOf } from '../../core/protocol/roles.js'
