@@ -274,6 +274,7 @@ function makeSession(id: number, socket: Socket, server: ServerState, path: stri
   const now = Date.now()
   let chosen = 0
   let bucket: ByteBucket | undefined
+  let frozenAt: Millis | undefined
   return {
     id,
     server,
@@ -296,13 +297,21 @@ function makeSession(id: number, socket: Socket, server: ServerState, path: stri
     },
     get bucket() {
       if (bucket === undefined) {
-        const own = server.database(chosen)
+        const own = frozen(server.database(chosen), frozenAt)
         bucket = this.tracking?.bucketFor(own) ?? own
       }
       return bucket
     },
     select(database) {
       chosen = database
+      bucket = undefined
+    },
+    bucketNamed: (name) => frozen(server.bucketNamed(name), frozenAt),
+    get frozenAt() {
+      return frozenAt
+    },
+    freeze(time) {
+      frozenAt = time
       bucket = undefined
     },
     transaction: undefined,
@@ -350,4 +359,9 @@ function closeGracefully(
  */
 function unordered<B extends object>(bucket: B): B {
   return (bucket as { unordered?(): B }).unordered?.() ?? bucket
+}
+
+/** Returns a view of the bucket that judges expiry by this time, if one is given. */
+function frozen<B extends object>(bucket: B, time: Millis | undefined): B {
+  return time === undefined ? bucket : ((bucket as { frozenAt?(time: Millis): B }).frozenAt?.(time) ?? bucket)
 }

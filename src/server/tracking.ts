@@ -13,6 +13,7 @@ import { databaseBucket, databasesMax } from '../client/arguments/keys.js'
 import type { PutResult } from '../client/bucket/results.js'
 import type { BucketWatch, KeyEvent } from '../client/watch/bucket-watches.js'
 import { eventsOf } from '../client/watch/messaging.js'
+import { wall } from '../runtime/threads/clock.js'
 import { within } from '../runtime/threads/within.js'
 import { keyRange } from './commands/arguments.js'
 import {
@@ -151,6 +152,7 @@ export class Tracking implements ServerTracking {
       const name = `${session.bucket.name}\0${(args[at] as Buffer).toString('latin1')}`
       const readers = this.readers.get(name)
       if (readers?.has(session.id) === true) continue
+      if (session.frozenAt !== undefined) this.invalidateIfExpired(session.bucket, args[at] as Buffer)
       this.readersCount++
       if (readers === undefined) this.remember(name, session.id)
       else {
@@ -158,6 +160,14 @@ export class Tracking implements ServerTracking {
         if (readers.size > readersMin + 2 * this.tracked.size) this.pruneReaders(readers)
       }
     }
+  }
+
+  /** A transaction can read a value whose expiry event has passed, and no other event would follow. */
+  private invalidateIfExpired(bucket: ByteBucket, key: Buffer): void {
+    const invalidate = () => this.invalidateReaders(bucket.name, key.toString('latin1'), 0)
+    bucket
+      .get(key)
+      .then(({ expiresAt }) => expiresAt !== 0 && expiresAt <= wall() && invalidate(), invalidate)
   }
 
   /**
@@ -192,15 +202,18 @@ export class Tracking implements ServerTracking {
     const { bucket, key } = event
     // An expiry never counts as the connection's own write.
     const stamp = event.type === 'expire' ? 0 : event.stamp
-    const name = `${bucket}\0${key}`
-    const readers = this.readers.get(name)
-    if (readers !== undefined) {
-      this.forget(name, readers)
-      this.notifyReaders(readers, key, stamp)
-    }
+    this.invalidateReaders(bucket, key, stamp)
     for (const session of this.broadcasting)
       if (session.tracking?.options.broadcast?.some((prefix) => key.startsWith(prefix)))
         this.notifyUnlessOwn(session, key, stamp)
+  }
+
+  private invalidateReaders(bucket: string, key: string, stamp: number): void {
+    const name = `${bucket}\0${key}`
+    const readers = this.readers.get(name)
+    if (readers === undefined) return
+    this.forget(name, readers)
+    this.notifyReaders(readers, key, stamp)
   }
 
   private forget(name: string, readers: ReadonlySet<number>): void {

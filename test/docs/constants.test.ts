@@ -259,6 +259,7 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
   ],
   'docs/reference/redis-protocol.md': [
     ['clients to read, across all connections | #', connectionLimits.readAheadBytesMax],
+    ['share a reserve of #', connectionLimits.readAheadBytesMax / 2],
     ['`PSUBSCRIBE` | #', patternBytesMax],
     ['Key size | 1 to #', limits.keyBytesMax],
     ['Request size | # and # arguments', requestBytesMaxDefault, argumentsMaxDefault],

@@ -10,7 +10,14 @@ import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import type { Address } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
-import { isInquiry, isRead, type Put, type PutFailed, type PutResponse } from '../../core/protocol/write.js'
+import {
+  expiryTime,
+  isInquiry,
+  isRead,
+  type Put,
+  type PutFailed,
+  type PutResponse,
+} from '../../core/protocol/write.js'
 import { latestTimestamp } from '../../core/versions/encoded-object.js'
 import { isLocked } from '../../core/versions/lock-version.js'
 import { latestOf } from '../../core/versions/merge.js'
@@ -82,7 +89,7 @@ function conditionFailure(
   if (!state.complete && !message.exact) return failed('recovering', { node: state.self.node })
   if (isVoid(message, turn)) return failed('condition-failed', { cleared: true })
   if (isLockedOut(message, local, turn)) return failed('condition-failed', { locked: true })
-  return unmetCondition(message, local, turn.wall)
+  return unmetCondition(message, local, expiryTime(message, turn.wall))
 }
 
 /** Returns the refusal of a put whose own condition does not hold for the stored object. */

@@ -5,7 +5,7 @@
 // Invariant: a delete never takes credit for another delete's tombstone, and never mistakes its own for one.
 
 import type { Incarnation, Millis } from '../../base/units.js'
-import type { Put } from '../../core/protocol/write.js'
+import { expiryTime, type Put } from '../../core/protocol/write.js'
 import { isSamePut, isSeriesEntry } from '../../core/versions/attempts.js'
 import { latestOf } from '../../core/versions/merge.js'
 import type { Dot, Sibling, StoredObject, Timestamp } from '../../core/versions/object.js'
@@ -18,12 +18,13 @@ import { isOvertaken } from './earlier-attempts.js'
 export function existedBefore(message: Put, local: StoredObject | undefined, turn: VnodeTurn): boolean {
   if (local === undefined || isFromDirectPut(local, message)) return false
   const { attempt, change, conflicts, hash } = message
-  const live = liveSiblings(local, turn.wall)
+  const wall = expiryTime(message, turn.wall)
+  const live = liveSiblings(local, wall)
   if (attempt === undefined) return live.length > 0
   const isOwn = (sibling: Sibling) => isFrom(attempt.number, sibling)
   const own = local.siblings.find(isOwn)
   if (change === 'delete' && live.length === 0)
-    return own !== undefined && (conflicts === 'last-write-wins' || wasFirst(message, own, local, turn.wall))
+    return own !== undefined && (conflicts === 'last-write-wins' || wasFirst(message, own, local, wall))
   const latest = latestOf(local)
   const applied = isOvertaken(message, latest, turn) ? latest : own
   const noted = applied && turn.replaced.existedBefore(hash, applied.stamp)

@@ -9,7 +9,7 @@ import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
 import type { Refused } from '../../core/crdt/apply.js'
 import { decodeOperation } from '../../core/crdt/operation.js'
 import { replacementType } from '../../core/crdt/replacement.js'
-import type { Put } from '../../core/protocol/write.js'
+import { expiryTime, type Put } from '../../core/protocol/write.js'
 import { latestOf } from '../../core/versions/merge.js'
 import type { Dot, StoredObject } from '../../core/versions/object.js'
 import { operate } from '../../core/versions/operate.js'
@@ -36,7 +36,8 @@ export function operatedVersion(
   dot: Dot,
   turn: VnodeTurn,
 ): Pick<NewVersion, 'object' | 'context' | 'result'> | Refusal {
-  const siblings = local === undefined ? 0 : liveSiblings(local, turn.wall).length
+  const wall = expiryTime(message, turn.wall)
+  const siblings = local === undefined ? 0 : liveSiblings(local, wall).length
   const { change, value, expires, conflicts, level, n, clockEntriesMax } = message
   if (siblings > 1 && (change === 'touch' || replacementType(decodeOperation(value).action) === undefined))
     return { code: 'too-many-siblings', details: { siblings, limit: 1 } }
@@ -46,7 +47,7 @@ export function operatedVersion(
     node: state.self.node,
     dot,
     stamp,
-    wall: turn.wall,
+    wall,
     expires,
     conflicts,
     isVolatile: level === 'memory',

@@ -4,7 +4,7 @@
 // Invariant: a new version's timestamp is later than those of all the versions it replaces, and a live
 // sibling is replaced only if the writer has seen it or a touch has written it again.
 
-import type { Put } from '../../core/protocol/write.js'
+import { expiryTime, type Put } from '../../core/protocol/write.js'
 import { discardedSiblings } from '../../core/versions/dead-siblings.js'
 import { inLine } from '../../core/versions/lines.js'
 import { isLater } from '../../core/versions/merge.js'
@@ -56,9 +56,9 @@ export function newVersion(
   if (conflicts === 'siblings') {
     const { actor, counter, line } = inLine(state.lineEnds, event, local, context)
     dot = createDot(actor, counter, line, attempt?.number)
-  } else dot = lastWriteDot(message, event, local, turn.wall)
+  } else dot = lastWriteDot(message, event, local, expiryTime(message, turn.wall))
   const deleted = message.change === 'delete'
-  const expires = message.keepExpiry ? earliestExpiry(local, turn.wall) : message.expires
+  const expires = message.keepExpiry ? earliestExpiry(local, expiryTime(message, turn.wall)) : message.expires
   const sibling: Sibling = {
     dot,
     stamp,
@@ -94,12 +94,15 @@ function discardedBy(
  */
 export function touchedVersion(
   state: VnodeState,
-  { context, conflicts, expires, level, n, clockEntriesMax }: Put,
+  message: Put,
   local: StoredObject,
   nextDot: (object: StoredObject) => Dot,
   turn: VnodeTurn,
 ): Pick<NewVersion, 'object' | 'context'> {
-  const live = liveSiblings(local, turn.wall).toSorted((a, b) => (isLater(a, b) ? 1 : -1))
+  const { context, conflicts, expires, level, n, clockEntriesMax } = message
+  const live = liveSiblings(local, expiryTime(message, turn.wall)).toSorted((a, b) =>
+    isLater(a, b) ? 1 : -1,
+  )
   const distinct = live.filter((sibling) => live.findLast((each) => sameValue(each, sibling)) === sibling)
   const replaced = contextOf(local)
   let object = local

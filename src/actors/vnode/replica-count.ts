@@ -39,12 +39,12 @@ export function updateReplicaCount(
 
 /** A leftover or a hint may arrive after the scan, and anti-entropy would spread it by its old count. */
 export function withCurrentCount(copy: Replicate, turn: VnodeTurn): Replicate {
-  const { key, hash, object, level } = copy
+  const { key, hash, object } = copy
   const changed = turn.deciders.changed.of(key)
   if (changed?.isJoint !== false || modeOf(object).replicaCount === changed.n) return copy
   const decoded = tryDecodeObject(object, hash)
   if (decoded === undefined) return copy
-  return { type: 'replicate', key, hash, object: encodeObject(withCount(decoded, changed.n), hash), level }
+  return { ...copy, object: encodeObject(withCount(decoded, changed.n), hash) }
 }
 
 function withCount(object: StoredObject, n: number): StoredObject {

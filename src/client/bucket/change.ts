@@ -42,7 +42,10 @@ export const putManyShape = { ...putShape, explain: unsupported }
 /** An update supplies its own context and condition. */
 export const updateShape = { ...singleKeyShape, ...expiryShape, tries: integer(1, Number.MAX_SAFE_INTEGER) }
 
-export type PutIntent = Pick<Put, 'change' | 'expires' | 'keepExpiry' | 'condition' | 'returnPrevious'>
+export type PutIntent = Pick<
+  Put,
+  'change' | 'expires' | 'keepExpiry' | 'condition' | 'returnPrevious' | 'asOf'
+>
 export type WriteIntent = PutIntent & { readonly value: unknown }
 
 export const plainChange: WriteIntent = {

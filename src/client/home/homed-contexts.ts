@@ -3,7 +3,7 @@
 
 import { crc32 } from '../../base/crc.js'
 import { withoutGeneration } from '../../base/internal-key.js'
-import type { Key, NodeId } from '../../base/units.js'
+import type { Key, Millis, NodeId } from '../../base/units.js'
 import { encodeContext, isContextOfHome } from '../../core/versions/context-codec.js'
 import type { Context, StoredObject } from '../../core/versions/object.js'
 import type { ContextToken } from '../api/api.js'
@@ -21,6 +21,10 @@ export class HomedSource<T> implements ResultSource<T> {
     private readonly core: ClusterCore,
     private readonly key: Key,
   ) {}
+
+  get asOf(): Millis | undefined {
+    return this.bucket.asOf
+  }
 
   valuesOf(object: StoredObject | undefined, owned?: boolean, hash?: number): T[] {
     return this.bucket.valuesOf(object, owned, hash)

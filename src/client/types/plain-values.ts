@@ -1,5 +1,6 @@
 // Converts counters, maps and sets to the plain data that `get` returns for their keys.
 
+import type { Millis } from '../../base/units.js'
 import type { Field } from '../../core/crdt/map.js'
 import { fieldsOf, namesOf, numberOfCounter } from '../../core/crdt/read.js'
 import { type DataType, dataTypes } from '../../core/crdt/typed-value.js'
@@ -18,8 +19,9 @@ export function plainValues(
   owned: boolean,
   memo: DecodeMemo,
   hash: number | undefined,
+  asOf?: Millis,
 ): unknown[] {
-  let live = liveSiblings(object, wall())
+  let live = liveSiblings(object, asOf ?? wall())
   if (live.length > 1) live = [...live].sort((a, b) => (isLater(a, b) ? 1 : -1))
   return live.map((sibling, at) => {
     const { type, value, encoding, stamp } = sibling

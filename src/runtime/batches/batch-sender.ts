@@ -83,6 +83,8 @@ export class BatchSender {
 
 function fitsBatch({ message, from, to, request }: Envelope): boolean {
   if (message.type !== 'replicate' || request === 0 || to.node === from.node) return false
+  // A batch has no field for `asOf`.
+  if (message.asOf !== undefined) return false
   if (message.object.length > objectBytesMax || message.key.length > keyBytesMax) return false
   return from.kind === 'gateway' || (from.kind === 'vnode' && from.partition === to.partition)
 }

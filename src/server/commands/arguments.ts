@@ -7,7 +7,7 @@ import type { Millis } from '../../base/units.js'
 import type { PutOptions, ReadOptions, WriteOptions } from '../../client/api/api.js'
 import { expiresMax, expiresMin } from '../../client/bucket/change.js'
 import { wall } from '../../runtime/threads/clock.js'
-import type { Arguments, Command } from './command.js'
+import type { Arguments, Command, Session } from './command.js'
 import { CommandError, invalidExpiry, notAnInteger, syntaxError } from './errors.js'
 
 const integerForm = /^(?:0|-?[1-9][0-9]{0,18})$/
@@ -55,13 +55,18 @@ export function isExpiryUnit(option: string): option is ExpiryUnit {
   return option === 'EX' || option === 'PX' || option === 'EXAT' || option === 'PXAT'
 }
 
+/** Returns the time by which a command judges expiry, and at which a relative expiry starts. */
+export function timeOf({ frozenAt }: Session): Millis {
+  return frozenAt ?? wall()
+}
+
 /**
  * Returns the expiry time for an option such as `EX 10`. Throws if the amount is not positive, or the time is
  * after the year 9999.
  */
-export function instant(unit: ExpiryUnit, amount: Buffer | undefined, command: string): Millis {
+export function instant(unit: ExpiryUnit, amount: Buffer | undefined, command: string, now: Millis): Millis {
   if (integer(amount) <= 0) throw new CommandError(invalidExpiry(command))
-  return Math.max(instantOf(unit, amount, command), expiresMin)
+  return Math.max(instantOf(unit, amount, command, now), expiresMin)
 }
 
 /**
@@ -71,7 +76,12 @@ export function instant(unit: ExpiryUnit, amount: Buffer | undefined, command: s
 const secondsMin = -9_223_372_036_854_775n
 
 /** Like `instant`, but also accepts zero and negative amounts, which give times in the past. */
-export function instantOf(unit: ExpiryUnit, amount: Buffer | undefined, command: string): Millis {
+export function instantOf(
+  unit: ExpiryUnit,
+  amount: Buffer | undefined,
+  command: string,
+  now: Millis,
+): Millis {
   const value = integer(amount)
   const isSeconds = unit === 'EX' || unit === 'EXAT'
   // Redis rejects amounts that overflow when converted to milliseconds.
@@ -79,7 +89,7 @@ export function instantOf(unit: ExpiryUnit, amount: Buffer | undefined, command:
     throw new CommandError(invalidExpiry(command))
   }
   const millis = isSeconds ? value * 1000 : value
-  const at = unit === 'EX' || unit === 'PX' ? wall() + millis : millis
+  const at = unit === 'EX' || unit === 'PX' ? now + millis : millis
   if (at > expiresMax) throw new CommandError(invalidExpiry(command))
   return at
 }

@@ -5,8 +5,11 @@
 // Invariant: a batch that fails as a whole has changed nothing. To ensure that, writes run one at a time
 // until the first one succeeds, and until then a refusal by the cluster aborts the batch. After that, an
 // error replaces only its own command's reply.
+//
+// All commands judge expiry by the time at which the batch started, so no key expires between two of them.
 
 import { RingspunError } from '../../base/errors.js'
+import { wall } from '../../runtime/threads/clock.js'
 import { CommandWindow, connectionLimits } from '../connection-limits.js'
 import { KeyOrder, laneOf, type Ticket } from '../key-order.js'
 import { error, isError, type Reply, replyBytes } from '../resp/reply.js'
@@ -22,6 +25,7 @@ export const abortedBy = (text: string): Reply => error(`EXECABORT Transaction d
 
 /** Resolves with the replies in command order, or with the error that aborted the batch with no effect. */
 export function runBatch(session: Session, queued: readonly QueuedCommand[]): Promise<Reply> {
+  session.freeze(wall())
   return new Promise((resolve) => new Batch(session, queued, resolve).advance())
 }
 
@@ -182,6 +186,7 @@ class Batch {
 
   private end(): void {
     this.draft.release()
+    this.session.freeze(undefined)
     if (this.refusal === undefined) return this.respond(this.replies)
     this.session.select(this.database)
     this.respond(this.refusal.reply)

@@ -184,6 +184,12 @@ export interface Session {
   readonly bucket: ByteBucket
   /** Selects a database. It must also be called whenever `tracking` changes. */
   readonly select: (database: number) => void
+  /** Returns the bucket with this name. Throws `bucket-invalid` if the name is invalid. */
+  bucketNamed(name: string): ByteBucket
+  /** While EXEC runs, the time at which it started. The session's buckets judge expiry by it. */
+  readonly frozenAt: Millis | undefined
+  /** Sets `frozenAt`. */
+  readonly freeze: (time: Millis | undefined) => void
   /** Undefined outside of a transaction. */
   transaction: Transaction | undefined
   /** True if a WATCH was refused. The next EXEC must then fail, because the client relies on WATCH. */

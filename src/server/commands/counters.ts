@@ -50,8 +50,8 @@ function setRange({ bucket }: Session, args: Arguments): Promise<Reply> {
  * RS.INCRBY bucket key amount [MIN n] [MAX n] [ID id]. If the result would be out of bounds, replies with
  * null and leaves the number unchanged.
  */
-function addWithin({ server }: Session, args: Arguments): Promise<Reply> {
-  const bucket = server.bucketNamed((args[1] as Buffer).toString('latin1'))
+function addWithin(session: Session, args: Arguments): Promise<Reply> {
+  const bucket = session.bucketNamed((args[1] as Buffer).toString('latin1'))
   const more: Partial<Mutable<Operation>> = { amount: largeInteger(args[3]) }
   for (const [name, value] of namedOptions(args, 4)) {
     if (name === 'MIN') more.min = largeInteger(value)

@@ -13,7 +13,6 @@ import type { Held } from '../../client/types/typed-keys.js'
 import { fieldsOf, namesOf } from '../../core/crdt/read.js'
 import { dataTypes } from '../../core/crdt/typed-value.js'
 import { databasesInUse } from '../../owner/catalog/databases.js'
-import { wall } from '../../runtime/threads/clock.js'
 import { error, ok, type Reply, simple } from '../resp/reply.js'
 import {
   checkedPattern,
@@ -22,9 +21,10 @@ import {
   integer,
   isInteger,
   scanRequest,
+  timeOf,
   word,
 } from './arguments.js'
-import { type Arguments, type ByteBucket, type Command, read, type Session, write } from './command.js'
+import { type Arguments, type Command, read, type Session, write } from './command.js'
 import { heldAt, typeName } from './data-types.js'
 import { CommandError, printable, syntaxError } from './errors.js'
 import { family, refusedSubcommands } from './family.js'
@@ -199,40 +199,41 @@ function allowed(wanted: Conditions, current: Millis, next: Millis): boolean {
 const absentAsZero = unlessConditionFailed(0)
 
 async function expireAt(
-  bucket: ByteBucket,
+  session: Session,
   key: Buffer,
   at: Millis,
   wanted: Conditions | undefined,
 ): Promise<Reply> {
+  const { bucket } = session
   if (wanted !== undefined) {
     const result = await bucket.get(key)
     if (result.values.length === 0 || !allowed(wanted, result.expiresAt, at)) return 0
   }
-  if (at <= wall()) return (await bucket.delete(key)).existed ? 1 : 0
+  if (at <= timeOf(session)) return (await bucket.delete(key)).existed ? 1 : 0
   return bucket.expire(key, at).then(() => 1, absentAsZero)
 }
 
 function expire(unit: ExpiryUnit, name: string): Command['run'] {
-  return ({ bucket }, args) => {
+  return (session, args) => {
     const wanted = conditions(args)
-    const at = instantOf(unit, args[2], name)
-    return expireAt(bucket, args[1] as Buffer, at, wanted)
+    const at = instantOf(unit, args[2], name, timeOf(session))
+    return expireAt(session, args[1] as Buffer, at, wanted)
   }
 }
 
 /**
  * Builds a command that replies with -2 for an absent key, -1 for a key without an expiry, and
- * `of(expiresAt)` otherwise.
+ * `of(expiresAt, now)` otherwise.
  */
-function readExpiry(of: (expiresAt: Millis) => number): Command['run'] {
-  return ({ bucket }, args) =>
-    bucket.get(args[1] as Buffer).then((result) => {
+function readExpiry(of: (expiresAt: Millis, now: Millis) => number): Command['run'] {
+  return (session, args) =>
+    session.bucket.get(args[1] as Buffer).then((result) => {
       if (result.values.length === 0) return -2
-      return result.expiresAt === 0 ? -1 : of(result.expiresAt)
+      return result.expiresAt === 0 ? -1 : of(result.expiresAt, timeOf(session))
     })
 }
 
-const left = (at: Millis): Millis => Math.max(0, at - wall())
+const left = (at: Millis, now: Millis): Millis => Math.max(0, at - now)
 
 const persist: Command['run'] = async ({ bucket }, args) => {
   const key = args[1] as Buffer
@@ -247,7 +248,7 @@ export const expiryCommands: readonly Command[] = [
   { name: 'expireat', arity: -3, ...write, run: expire('EXAT', 'expireat') },
   { name: 'pexpireat', arity: -3, ...write, run: expire('PXAT', 'pexpireat') },
   { name: 'persist', arity: 2, ...write, run: persist },
-  { name: 'ttl', arity: 2, ...read, run: readExpiry((at) => Math.floor((left(at) + 500) / 1000)) },
+  { name: 'ttl', arity: 2, ...read, run: readExpiry((at, now) => Math.floor((left(at, now) + 500) / 1000)) },
   { name: 'pttl', arity: 2, ...read, run: readExpiry(left) },
   { name: 'expiretime', arity: 2, ...read, run: readExpiry((at) => Math.floor((at + 500) / 1000)) },
   { name: 'pexpiretime', arity: 2, ...read, run: readExpiry((at) => at) },

@@ -14,8 +14,9 @@ import { CommandError, syntaxError } from './errors.js'
 
 const contextReply = (result: WriteResult<Uint8Array>): Reply => result.context
 
-async function get({ server }: Session, args: Arguments): Promise<Reply> {
-  const bucket = server.bucketNamed((args[1] as Buffer).toString('latin1'))
+async function get(session: Session, args: Arguments): Promise<Reply> {
+  const { server } = session
+  const bucket = session.bucketNamed((args[1] as Buffer).toString('latin1'))
   const options = readOptions(args, 3)
   const result = await bucket.get(args[2] as Buffer, options)
   if (result.values.length === 0) {
@@ -26,14 +27,14 @@ async function get({ server }: Session, args: Arguments): Promise<Reply> {
   return [result.context ?? '', ...result.values]
 }
 
-function put({ server }: Session, args: Arguments): Promise<Reply> {
-  const bucket = server.bucketNamed((args[1] as Buffer).toString('latin1'))
+function put(session: Session, args: Arguments): Promise<Reply> {
+  const bucket = session.bucketNamed((args[1] as Buffer).toString('latin1'))
   const options = writeOptions(args, 4, ['absent', 'present', 'unchanged'])
   return bucket.put(args[2] as Buffer, args[3] as Buffer, options).then(contextReply)
 }
 
-function remove({ server }: Session, args: Arguments): Promise<Reply> {
-  const bucket = server.bucketNamed((args[1] as Buffer).toString('latin1'))
+function remove(session: Session, args: Arguments): Promise<Reply> {
+  const bucket = session.bucketNamed((args[1] as Buffer).toString('latin1'))
   return bucket.delete(args[2] as Buffer, writeOptions(args, 3, ['unchanged'])).then(contextReply)
 }
 

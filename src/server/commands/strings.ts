@@ -10,9 +10,8 @@ import type { GetResult, PutOptions, WriteResult } from '../../client/api/api.js
 import { noOptions } from '../../client/arguments/option-checks.js'
 import type { ClusterBucket } from '../../client/bucket/bucket.js'
 import type { PlainPut } from '../../client/bucket/writes.js'
-import { wall } from '../../runtime/threads/clock.js'
 import { error, ok, type Reply, replyBytes } from '../resp/reply.js'
-import { instant, integer, isExpiryUnit, word } from './arguments.js'
+import { instant, integer, isExpiryUnit, timeOf, word } from './arguments.js'
 import { type Arguments, type ByteBucket, type Command, read, type Session, write } from './command.js'
 import { wrongType } from './data-types.js'
 import { CommandError, syntaxError, wrongArity } from './errors.js'
@@ -71,7 +70,7 @@ function get(session: Session, args: Arguments): Reply | Promise<Reply> {
   const { server, bucket } = session
   const key = args[1] as Buffer
   // Read from shared memory without a promise, so that a pipeline of reads runs as one loop.
-  const value = server.reads[session.database]?.read(key)
+  const value = session.frozenAt === undefined ? server.reads[session.database]?.read(key) : undefined
   if (value !== undefined) {
     if (value === null) server.statistics.misses++
     else server.statistics.hits++
@@ -87,7 +86,7 @@ interface SetRequest {
 }
 
 /** Parses the options of SET. */
-function setOptions(args: Arguments): SetRequest {
+function setOptions(session: Session, args: Arguments): SetRequest {
   let condition: 'absent' | 'present' | undefined
   let expiresAt: number | undefined
   let keepExpiry = false
@@ -99,7 +98,7 @@ function setOptions(args: Arguments): SetRequest {
     else if (option === 'GET') wantsPrevious = true
     else if (option === 'KEEPTTL' && expiresAt === undefined) keepExpiry = true
     else if (isExpiryUnit(option) && expiresAt === undefined && !keepExpiry && i + 1 < args.length) {
-      expiresAt = instant(option, args[++i], 'set')
+      expiresAt = instant(option, args[++i], 'set', timeOf(session))
     } else throw new CommandError(syntaxError)
   }
   if (expiresAt !== undefined && args.length === 5) return { options: { expiresAt }, wantsPrevious }
@@ -137,7 +136,7 @@ function set(session: Session, args: Arguments): Promise<Reply> {
   const key = args[1] as Buffer
   const value = args[2] as Buffer
   if (args.length === 3) return putForOk(session, key, value, noOptions)
-  const { options, wantsPrevious } = setOptions(args)
+  const { options, wantsPrevious } = setOptions(session, args)
   if (!wantsPrevious && options.condition === undefined) return putForOk(session, key, value, options)
   if (!wantsPrevious) return bucket.put(key, value, options).then(okReply, refusedCondition)
   return ifString(session, key, () =>
@@ -158,7 +157,7 @@ function setIfAbsent({ bucket }: Session, args: Arguments): Promise<Reply> {
 
 function setExpiring(unit: 'EX' | 'PX', name: string): Command['run'] {
   return (session, args) => {
-    const expiresAt = instant(unit, args[2], name)
+    const expiresAt = instant(unit, args[2], name, timeOf(session))
     return putForOk(session, args[1] as Buffer, args[3] as Buffer, { expiresAt })
   }
 }
@@ -181,12 +180,13 @@ function getExpire(session: Session, args: Arguments): Promise<Reply> {
   if (args.length === 2) return bucket.get(key).then(server.valueReply)
   const option = word(args[2])
   let expiresAt = 0
-  if (isExpiryUnit(option) && args.length === 4) expiresAt = instant(option, args[3], 'getex')
+  if (isExpiryUnit(option) && args.length === 4)
+    expiresAt = instant(option, args[3], 'getex', timeOf(session))
   else if (option !== 'PERSIST' || args.length !== 3) throw new CommandError(syntaxError)
   const wanted = { returnPrevious: true }
   return ifString(session, key, () => {
     // An expiry time in the past deletes the key.
-    if (expiresAt !== 0 && expiresAt <= wall()) return bucket.delete(key, wanted).then(previousValue)
+    if (expiresAt !== 0 && expiresAt <= timeOf(session)) return bucket.delete(key, wanted).then(previousValue)
     return bucket.expire(key, expiresAt, wanted).then(previousValue, refusedCondition)
   })
 }

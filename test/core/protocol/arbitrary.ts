@@ -139,9 +139,11 @@ export const generators = {
       ),
       clockEntriesMax: small,
       attempt: optional(attempt),
+      asOf: optional(millis),
     })
-    .map(({ attempt: ofPut, priorRead, ...put }) => ({
+    .map(({ attempt: ofPut, priorRead, asOf, ...put }) => ({
       ...put,
+      ...(asOf !== undefined && { asOf }),
       ...(ofPut !== undefined && { attempt: ofPut }),
       ...(priorRead !== undefined && { priorRead }),
     })),
@@ -157,7 +159,9 @@ export const generators = {
   }),
   'put-failed': failed('put-failed'),
   hurry: fc.record({ type: fc.constant('hurry'), requests: fc.array(small) }),
-  replicate: fc.record({ type: fc.constant('replicate'), key, hash: u32, object: bytes, level }),
+  replicate: fc
+    .record({ type: fc.constant('replicate'), key, hash: u32, object: bytes, level, asOf: optional(millis) })
+    .map(({ asOf, ...copy }) => ({ ...copy, ...(asOf !== undefined && { asOf }) })),
   replicated: fc
     .record({ type: fc.constant('replicated'), level, before: optional(whole) })
     .map(({ before, ...replicated }) => ({ ...replicated, ...(before !== undefined && { before }) })),

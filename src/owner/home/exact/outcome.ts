@@ -8,7 +8,7 @@ import { randomFraction } from '../../../base/system/entropy.js'
 import type { Millis } from '../../../base/units.js'
 import type { ExactRequest, ExactResponse } from '../../../client/home/exact/route.js'
 import { decodeOperation } from '../../../core/crdt/operation.js'
-import type { Put, PutFailed, PutResponse } from '../../../core/protocol/write.js'
+import { expiryTime, type Put, type PutFailed, type PutResponse } from '../../../core/protocol/write.js'
 import { lockCodec } from '../../../core/versions/lock-version.js'
 import { codecOf, withMode } from '../../../core/versions/mode.js'
 import type { Dot, Sibling, StoredObject, Timestamp } from '../../../core/versions/object.js'
@@ -41,7 +41,7 @@ export function outcomeOf(
       object: before,
       response: { type: 'get-answered', object: before && copyOf(before), fastest: 0 },
     }
-  const live = before && liveSiblings(before, wall)[0]
+  const live = before && liveSiblings(before, expiryTime(request, wall))[0]
   const made = failureOf(request, before, wall) ?? newVersion(request, before, live, dot, wall, after)
   if ('code' in made) return { object: before, response: made }
   const response: PutResponse = {
@@ -75,7 +75,7 @@ function failureOf(put: Put, before: StoredObject | undefined, wall: Millis): Pu
   // A transaction may have locked the key before the bucket was given its home.
   if (isBlockedByLock(put, before))
     return { type: 'put-failed', code: 'condition-failed', details: { locked: true } }
-  return unmetCondition(put, before, wall)
+  return unmetCondition(put, before, expiryTime(put, wall))
 }
 
 function newVersion(
@@ -93,7 +93,7 @@ function newVersion(
       node: counterNode,
       dot,
       stamp,
-      wall,
+      wall: expiryTime(put, wall),
       expires,
       conflicts,
       isVolatile: false,
