@@ -38,8 +38,8 @@ export function checkCalls(history: History, plan: Plan, fail: Fail): void {
 
 /** The default timeout leaves out the time in a queue that the nodes are draining. */
 function isLate(call: Call, plan: Plan, successes: readonly Call[]): boolean {
-  const { startedAt, endedAt, pausedMs, boundMs = plan.options.timeout } = call
-  const exceeds = (from: Millis, ms: Millis) => endedAt - from - pausedMs > ms + slackMs
+  const { startedAt, endedAt, pausedMs, extraMs = 0, boundMs = plan.options.timeout } = call
+  const exceeds = (from: Millis, ms: Millis) => endedAt - from - pausedMs > ms + extraMs + slackMs
   if (boundMs !== undefined) return exceeds(startedAt, boundMs)
   if (!exceeds(startedAt, defaultTimeoutMs)) return false
   const progress = successes.filter((other) => other.space === call.space && other.end < call.end)
@@ -49,7 +49,7 @@ function isLate(call: Call, plan: Plan, successes: readonly Call[]): boolean {
 
 /** If the nodes hang, calls fail in about five seconds, however busy their thread is. */
 function outlastsHang(call: Call, history: History): boolean {
-  const limitMs = defaultTimeoutMs + busySlackMs
+  const limitMs = defaultTimeoutMs + (call.extraMs ?? 0) + busySlackMs
   if (call.boundMs !== undefined || call.endedAt - call.startedAt < limitMs) return false
   const faults = history.during(call.startedAt, call.endedAt)
   if (faults.some(({ kind, client }) => kind === 'pause-client' && client === call.client)) return false

@@ -27,6 +27,8 @@ export interface Request {
   readonly writes?: number | undefined
   /** The documented limit of the call's duration. The default is the cluster's `timeout`. */
   readonly boundMs?: Millis | undefined
+  /** How much longer than the cluster's `timeout` the call may take. */
+  readonly extraMs?: Millis | undefined
   /** The codes with which the call may fail even without a fault. */
   readonly mayFailWith?: readonly string[] | undefined
 }
@@ -88,6 +90,7 @@ export class History {
       key: request.key,
       writes: request.writes,
       boundMs: request.boundMs,
+      extraMs: request.extraMs,
       mayFailWith: request.mayFailWith,
       client,
       start: this.tick(),

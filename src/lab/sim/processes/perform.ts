@@ -17,40 +17,58 @@ interface Context {
 const queuedCallsMax = 25
 
 export async function perform(operation: Operation, client: Client, context: Context): Promise<void> {
-  const { plan, history, workload, random } = context
-  const { shape, index, valueBytes } = operation
+  const { plan, history, workload } = context
+  const { shape } = operation
   const { thread } = client
   const calls = Math.min(operation.calls, workload.callsMax?.[shape] ?? operation.calls)
+  const from = thread.system.now
+  const overload: Disturbance = { kind: 'overload', from, until: Number.POSITIVE_INFINITY, isMild: false }
+  const end = () => {
+    thread.atExit.delete(end)
+    overload.until = thread.system.now
+  }
+  if (shape !== 'chain' && calls > queuedCallsMax && plan.options.timeout !== undefined)
+    history.disturbances.push(overload)
+  thread.atExit.add(end)
+  await (shape === 'sweep' ? sweep : repeat)({ ...operation, calls }, client, context)
+  end()
+}
+
+function isOpen({ leftAt, thread }: Client): boolean {
+  return leftAt > thread.system.now
+}
+
+async function repeat(operation: Operation, client: Client, context: Context): Promise<void> {
+  const { plan, workload, random } = context
+  const { shape, index, calls, valueBytes } = operation
+  const { thread } = client
   const stepOf = (key: string): Step => ({ client, key, random, valueBytes })
   const key = keyName(operation.key)
   // A long operation usually repeats one action, as a loop in an application does.
   const repeated = random() < (calls > 5 ? 0.75 : 0.1) ? pick(random, workload.actions) : undefined
   const gapMs = shape === 'burst' || calls === 1 ? 0 : pick(random, [0, 0, 3, calls > 5 ? 8 : 40])
-  const isOpen = () => client.leftAt > thread.system.now
-  const isOverload = shape !== 'chain' && calls > queuedCallsMax && plan.options.timeout !== undefined
-  const overload: Disturbance = {
-    kind: 'overload',
-    from: thread.system.now,
-    until: Number.POSITIVE_INFINITY,
-    isMild: false,
-  }
-  const end = () => {
-    thread.atExit.delete(end)
-    overload.until = thread.system.now
-  }
-  if (isOverload) history.disturbances.push(overload)
-  thread.atExit.add(end)
   const started: unknown[] = []
   // Beside a fault, each call of a chain may take its whole timeout.
   const stopAt = thread.system.now + plan.stormMs
-  for (let count = 0; count < calls && isOpen() && thread.system.now < stopAt; count++) {
+  for (let count = 0; count < calls && isOpen(client) && thread.system.now < stopAt; count++) {
     const action = repeated ?? pick(random, workload.actions)
     started.push(action(stepOf(shape === 'burst' ? `burst-${index}-${count}` : key)))
     if (shape === 'chain') await started.at(-1)
     if (gapMs > 0) await thread.sleep(random() * gapMs)
   }
   await Promise.all(started)
-  end()
   // A later write would hide the loss of this one.
-  if (shape !== 'burst' && random() < 0.5 && isOpen()) await workload.read(stepOf(key))
+  if (shape !== 'burst' && random() < 0.7 && isOpen(client)) await workload.read(stepOf(key))
+}
+
+async function sweep(operation: Operation, client: Client, context: Context): Promise<void> {
+  const { plan, workload, random } = context
+  const { calls, valueBytes } = operation
+  const actions = Array.from({ length: pick(random, [1, 1, 2]) }, () => pick(random, workload.actions))
+  const visit = async (_: unknown, count: number) => {
+    const key = keyName((operation.key + count) % plan.keys)
+    for (const action of [...actions, workload.read])
+      if (isOpen(client)) await action({ client, key, random, valueBytes })
+  }
+  await Promise.all(Array.from({ length: calls }, visit))
 }

@@ -1,6 +1,6 @@
 // Runs one seed of the simulation of processes: the unchanged library in a holder and several application
-// processes, which call its public API while faults strike. A run has four phases: the processes open the
-// cluster, they work under faults, they work again after the cluster has recovered, and they read everything.
+// processes, which call its public API while faults strike. The processes open the cluster, work under faults,
+// and read everything once the cluster has recovered. They then work without faults, and read it again.
 //
 // To add a fault, name it in plan.ts and inject it in nemesis.ts. To add a call or a check, extend a file in
 // workloads/. If the library needs more of Node.js, add it to system/environment.ts.
@@ -118,18 +118,22 @@ class Run {
 
   /** Returns whether the run has reached its end. */
   private async runPhases(): Promise<boolean> {
-    const { system, plan, clients, nemesis } = this
+    const { plan, clients, nemesis } = this
     for (const slot of plan.clients.keys()) clients.start(slot)
-    if (!(await this.until('the cluster does not open', () => clients.areAllOpen))) return false
+    await this.until('the cluster does not open', () => clients.areAllOpen || clients.failedOpens.length > 0)
+    if (!clients.areAllOpen) return false
     nemesis.start()
-    if (!(await this.work(0, plan.stormMs))) return false
-    const hasRecovered = () => system.now > nemesis.endsAt + recoveryMs
+    if (!(await this.work(0, plan.stormMs)) || !(await this.audit())) return false
+    return (await this.work(plan.stormMs, aftermathMs)) && this.audit()
+  }
+
+  /** Waits for the cluster to recover, and lets every process read its state. */
+  private async audit(): Promise<boolean> {
+    const hasRecovered = () => this.system.now > this.nemesis.endsAt + recoveryMs
     if (!(await this.until('the cluster does not recover', hasRecovered))) return false
-    if (!(await this.work(plan.stormMs, aftermathMs))) return false
-    if (!(await this.until('the cluster does not recover', hasRecovered))) return false
-    for (const [slot, client] of clients.slots.entries())
+    for (const [slot, client] of this.clients.slots.entries())
       for (const workload of this.workloads.values())
-        this.launch(client, (open) => workload.finish(open, slot === 0))
+        this.launch(client, (open) => workload.audit(open, slot === 0))
     return this.until('a call never settles', () => this.running === 0)
   }
 

@@ -105,6 +105,7 @@ const simulatedProcess = {
     throw Object.assign(new Error('kill ESRCH'), { code: 'ESRCH' })
   },
   nextTick: process.nextTick,
+  cpuUsage: () => ({ user: 0, system: 0 }),
   constrainedMemory: () => 0,
   emitWarning: (text: string) => currentThread().system.note(text),
   exit: () => currentThread().exit(),

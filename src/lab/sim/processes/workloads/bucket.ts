@@ -118,7 +118,7 @@ export class BucketWorkload implements Workload {
     return this.call(step, 'delete', act, { writes: nothing })
   }
 
-  async finish(client: Client, isFirst: boolean): Promise<void> {
+  async audit(client: Client, isFirst: boolean): Promise<void> {
     await readAll(this.context, client, isFirst, this.read)
     const difference = await this.copies.get(client)?.difference()
     if (difference !== undefined) this.context.fail("a watcher's copy differs from the bucket", difference)

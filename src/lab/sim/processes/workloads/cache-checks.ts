@@ -11,7 +11,8 @@ export const everyKey = '*'
 
 export interface CacheFacts {
   readonly isKept: boolean
-  readonly budget: number
+  /** Entries of this total size certainly fit. */
+  readonly roomBytes: number
   readonly tagOf: (key: string) => string | undefined
   /** The size of each value, by ID. */
   readonly bytes: Map<number, number>
@@ -25,8 +26,6 @@ const freshMsMin: Millis = 54_000
 /** An expired value can pass for a fresh one if the thread blocks for more than a second. */
 const expirySlackMs: Millis = 50
 const entryOverheadBytes = 200
-/** Each node has a share of the budget, and keys are not spread evenly. */
-const safeShare = 1 / 8
 
 export function checkCache(context: WorkloadContext, facts: CacheFacts): void {
   const { history, space, fail } = context
@@ -34,7 +33,7 @@ export function checkCache(context: WorkloadContext, facts: CacheFacts): void {
   const removals = (key: string | undefined) =>
     byKey.get(key ?? '')?.filter(({ writes }) => writes === nothing) ?? []
   const clears = removals(everyKey)
-  const hasRoom = bytesAtMost(byKey, facts) < facts.budget * safeShare
+  const hasRoom = bytesAtMost(byKey, facts) < facts.roomBytes
   const losses = history.disturbances.filter((each) => mayLoseEntries(each, context, facts, clears))
   for (const [key, own] of byKey) {
     const calls = [...own, ...removals(facts.tagOf(key)), ...clears].sort((a, b) => a.start - b.start)
@@ -58,7 +57,6 @@ function mayLoseEntries(
   clears: readonly Call[],
 ): boolean {
   if (isKept) return false
-  if (kind === 'kill-node') return true
   if (kind !== 'kill-holder' && kind !== 'hand-over') return false
   // The memory of the last holder survives only in a process that has mapped it.
   const others = history.during(from, until).filter((each) => each.from !== from)

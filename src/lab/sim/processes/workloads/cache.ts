@@ -22,8 +22,11 @@ import {
 const loaderFailure = 'the loader fails'
 const loaderMsMax: Millis = 400
 const shortTtlMs: Millis = 200
-/** A call may wait five seconds for the loader of a blocked thread, and as long for the nodes. */
-const readMsMax: Millis = 10_000 + 2 * loaderMsMax
+const readMsMax: Millis = 2_000
+/** A call may also wait five seconds for the loader of a blocked thread, and for two other loaders. */
+const loadMsMax: Millis = 2 * readMsMax + 5_000 + 2 * loaderMsMax
+/** A change may take this long after its `timeout` to remove the old value. */
+const change = { writes: nothing, extraMs: 1_000 }
 
 export class CacheWorkload implements Workload {
   readonly settings: CacheOptions<Value>
@@ -44,7 +47,8 @@ export class CacheWorkload implements Workload {
     const tags = pick(random, [0, 1, 3])
     this.facts = {
       isKept: keep === 'restart',
-      budget: this.settings.memory ?? plan.options.memory,
+      // Each node has a share of the budget, and keys are not spread evenly.
+      roomBytes: (this.settings.memory ?? plan.options.memory * 3) / 8,
       tagOf: (key) => (tags === 0 ? undefined : `tag-${key.charCodeAt(key.length - 1) % tags}`),
       bytes: new Map(),
       ttls: new Map(),
@@ -57,7 +61,7 @@ export class CacheWorkload implements Workload {
       [2, (step) => this.getMany(step)],
       [12, (step) => this.getOrSet(step)],
       [3, (step) => this.getOrSetMany(step)],
-      [7, (step) => this.call(step, 'delete', (cache) => cache.delete(step.key), { writes: nothing })],
+      [7, (step) => this.call(step, 'delete', (cache) => cache.delete(step.key), change)],
       [2, (step) => this.set(step, shortTtlMs)],
       [2, (step) => this.invalidate(step)],
       ...(random() < 0.4 ? [[1, (step: Step) => this.clear(step)] as const] : []),
@@ -100,18 +104,21 @@ export class CacheWorkload implements Workload {
     const value = this.newValue(step)
     if (ttl !== undefined) this.facts.ttls.set(value.id, ttl)
     const options = { ...this.tagsOf(step.key), ...(ttl !== undefined && { ttl }) }
-    return this.call(step, 'set', (cache) => cache.set(step.key, value, options), { writes: value.id })
+    return this.call(step, 'set', (cache) => cache.set(step.key, value, options), {
+      ...change,
+      writes: value.id,
+    })
   }
 
   private invalidate(step: Step): Promise<Call> {
     const tag = this.facts.tagOf(step.key) ?? 'unused'
     const how = pick(step.random, ['gone', undefined] as const)
-    const request = { key: tag, writes: nothing, boundMs: readMsMax }
+    const request = { ...change, key: tag }
     return this.call(step, 'invalidate', (cache) => cache.invalidate(tag, how), request)
   }
 
   private clear(step: Step): Promise<Call> {
-    const request = { key: everyKey, writes: nothing, boundMs: readMsMax }
+    const request = { ...change, key: everyKey }
     return this.call(step, 'clear', (cache) => cache.clear(), request)
   }
 
@@ -134,7 +141,7 @@ export class CacheWorkload implements Workload {
     const act = async (cache: Cache<Value>, call: Call) => [
       idOf(await cache.getOrSet(key, () => this.load(step, call), this.tagsOf(key))),
     ]
-    return this.call(step, 'getOrSet', act, { boundMs: readMsMax, mayFailWith: [loaderFailure] })
+    return this.call(step, 'getOrSet', act, { boundMs: loadMsMax, mayFailWith: [loaderFailure] })
   }
 
   /** Returns the step's key and up to two others with the same tag. */
@@ -160,7 +167,7 @@ export class CacheWorkload implements Workload {
       if (calls.push(call) === keys.length) start(act(cache, keys, calls))
       return [idOf((await values)[at])]
     }
-    const request = { boundMs: readMsMax, mayFailWith: [loaderFailure] }
+    const request = { boundMs: name === 'getMany' ? readMsMax : loadMsMax, mayFailWith: [loaderFailure] }
     return Promise.all(keys.map((key, at) => this.call({ ...step, key }, name, partOf(at), request)))
   }
 
@@ -175,7 +182,7 @@ export class CacheWorkload implements Workload {
     })
   }
 
-  finish(client: Client, isFirst: boolean): Promise<void> {
+  audit(client: Client, isFirst: boolean): Promise<void> {
     return readAll(this.context, client, isFirst, this.read)
   }
 

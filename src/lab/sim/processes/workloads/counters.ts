@@ -19,7 +19,7 @@ export class CounterWorkload implements Workload {
     })
   }
 
-  finish(client: Client, isFirst: boolean): Promise<void> {
+  audit(client: Client, isFirst: boolean): Promise<void> {
     return readAll(this.context, client, isFirst, this.read)
   }
 

@@ -89,7 +89,7 @@ export class ExactWorkload implements Workload {
     )
   }
 
-  finish(client: Client, isFirst: boolean): Promise<void> {
+  audit(client: Client, isFirst: boolean): Promise<void> {
     return readAll(this.context, client, isFirst, (step) => this.get(step))
   }
 

@@ -88,7 +88,7 @@ export class ListWorkload implements Workload {
     })
   }
 
-  async finish(client: Client, isFirst: boolean): Promise<void> {
+  async audit(client: Client, isFirst: boolean): Promise<void> {
     if (!isFirst) return readAll(this.context, client, false, this.read)
     const keys = new Set([...this.accesses.values()].flatMap(({ appends }) => appends))
     for (const key of keys) {

@@ -42,7 +42,7 @@ export class LockWorkload implements Workload {
   }
 
   /** All locks have been released or have expired by now, so none may time out. */
-  async finish(client: Client, isFirst: boolean): Promise<void> {
+  async audit(client: Client, isFirst: boolean): Promise<void> {
     if (isFirst) await readAll(this.context, client, true, (step) => this.lock(step, []))
   }
 

@@ -10,9 +10,9 @@ import { type Call, nothing } from '../history.js'
 export function precedes(first: Call, second: Call): boolean {
   if (first.outcome !== 'ok') return false
   if (first.end < second.start) return true
-  // Loaders and calls that affect many keys are outside the order of a thread's calls.
-  const isOrdered = (call: Call) => !/^(load|clear|invalidate)$/.test(call.name)
-  return first.client === second.client && first.start < second.start && isOrdered(first) && isOrdered(second)
+  if (first.client !== second.client || first.start >= second.start) return false
+  // Loaders are outside the order of a thread's calls, and a removal of many keys may affect later writes.
+  return second.name !== 'load' && !/^(load|clear|invalidate)$/.test(first.name)
 }
 
 export interface RegisterRules {

@@ -4,7 +4,7 @@
 import type { Random } from '../../../../base/random.js'
 import type { Fail } from '../check-calls.js'
 import { type Client, type History, nothing } from '../history.js'
-import { type Plan, type Shape, swarm } from '../plan.js'
+import { type Plan, type Shape, weighted } from '../plan.js'
 
 export interface Step {
   readonly client: Client
@@ -26,8 +26,8 @@ export interface Workload {
   readonly read: Action
   /** Called in each process once it has opened the cluster. */
   open?(client: Client): void
-  /** Reads the final state. Only the first process reads the keys of bursts. */
-  finish(client: Client, isFirst: boolean): Promise<void>
+  /** Reads the state while nothing is being written. Only the first process reads the keys of bursts. */
+  audit(client: Client, isFirst: boolean): Promise<void>
   check(): void
 }
 
@@ -41,8 +41,7 @@ export interface WorkloadContext {
 
 /** Returns the first action and a random subset of the others, each repeated by its weight. */
 export function chooseActions(random: Random, table: readonly (readonly [number, Action])[]): Action[] {
-  const chosen = swarm(random, table, (row) => (row === table[0] ? 1 : 0.6))
-  return chosen.flatMap(([weight, action]) => Array.from({ length: weight }, () => action))
+  return weighted(table.filter((_, at) => at === 0 || random() < 0.6))
 }
 
 export const keyPrefix = 'key-'
