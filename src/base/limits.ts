@@ -164,6 +164,12 @@ export const limits = {
   frontReserveLogs: 32,
   /** Maximum size of such a log, and thus of a cache entry that is written without a message. */
   frontLogBytesMax: MiB / 4,
+  /**
+   * Maximum number of a socket client's cache changes in the holder's send window. It sends others itself.
+   */
+  relayedRequestsMax: 32,
+  /** Maximum size of the cache changes that wait in the holder for one socket client. */
+  relayedBytesMax: 32 * MiB,
   /** Errors of loaders that each thread keeps during `retryAfter`. Callers get copies of older ones. */
   loaderErrorsMax: 10_000,
   /** Maximum number of caches in a cluster. Each cache can have any number of namespaces. */

@@ -3,6 +3,7 @@
 //
 //     u32 length | the message, serialized by node:v8 (base/system/serialization.ts)
 //     u32 length | u8 1 | the bytes of `relay-reads`, whose serialization would cost more than the reads
+//     u32 length | u8 2 | the bytes of `relay-calls`
 //
 // Invariant: messages sent before `close` are delivered if the other side reads them within `flushMsMax`, and
 // its port closes afterwards.
@@ -15,12 +16,13 @@ import { deserialize, serialize } from '../base/system/serialization.js'
 import type { Millis } from '../base/units.js'
 import { isPlainObject } from '../client/arguments/call-arguments.js'
 import type { AttachPort } from '../client/attach/handle.js'
-import type { RelayReads } from '../runtime/relay/messages.js'
+import type { RelayCalls, RelayReads } from '../runtime/relay/messages.js'
 import { clearTimeout, setTimeout } from '../runtime/threads/clock.js'
 
 const headBytes = 4
 /** The output of node:v8 always starts with 255. */
 const readsTag = 1
+const callsTag = 2
 /** How long a closed port waits for the other process to read. */
 const flushMsMax: Millis = 5_000
 
@@ -87,6 +89,7 @@ export class SocketPort extends EventEmitter implements AttachPort {
   /** Decodes a message. This can fail if the sender has since exited, and its memory has gone with it. */
   private messageIn(bytes: Buffer): unknown {
     if (bytes[0] === readsTag) return { type: 'relay-reads', bytes: bytes.subarray(1) } satisfies RelayReads
+    if (bytes[0] === callsTag) return { type: 'relay-calls', bytes: bytes.subarray(1) } satisfies RelayCalls
     try {
       return this.withMemories(deserialize(bytes))
     } catch (error) {
@@ -99,7 +102,9 @@ export class SocketPort extends EventEmitter implements AttachPort {
   /** Sends a message. Does nothing if the port is closed. */
   postMessage(message: unknown): void {
     if (!this.socket.writable) return
-    if ((message as RelayReads).type === 'relay-reads') return this.postReads(message as RelayReads)
+    const binary = message as RelayReads | RelayCalls
+    if (binary.type === 'relay-reads') return this.postBytes(readsTag, binary.bytes)
+    if (binary.type === 'relay-calls') return this.postBytes(callsTag, binary.bytes)
     const bytes = serialize(this.withNames(message))
     const head = Buffer.allocUnsafe(headBytes)
     head.writeUInt32LE(bytes.length)
@@ -109,10 +114,10 @@ export class SocketPort extends EventEmitter implements AttachPort {
     this.socket.uncork()
   }
 
-  private postReads({ bytes }: RelayReads): void {
+  private postBytes(tag: number, bytes: Uint8Array): void {
     const frame = freshBytes(headBytes + 1 + bytes.length)
     frame.writeUInt32LE(1 + bytes.length)
-    frame[headBytes] = readsTag
+    frame[headBytes] = tag
     frame.set(bytes, headBytes + 1)
     this.socket.write(frame)
   }

@@ -383,7 +383,11 @@ export class Attachment {
 
   /** Whether any request or call is waiting for a response. */
   get isAwaiting(): boolean {
-    return this.calls.isAwaiting || this.client.core.current.requests.isBusy
+    return this.calls.isAwaiting || this.client.core.current.requests.isBusy || this.hasCacheCalls
+  }
+
+  private get hasCacheCalls(): boolean {
+    return this.relay?.calls?.isAwaiting === true
   }
 
   /** Called when the nodes are stopping and another process will take over. New requests await `moveTo`. */
@@ -392,6 +396,7 @@ export class Attachment {
     this.calls.hold()
     requests.hold()
     caches.detach()
+    this.relay?.calls?.hold()
     this.client.closeFront()
   }
 
@@ -401,7 +406,7 @@ export class Attachment {
    */
   async leave(): Promise<void> {
     const mayRepeatAll = () => !this.calls.hasUnrepeatable
-    const hasResponses = () => this.client.core.current.requests.outstanding === 0
+    const hasResponses = () => this.client.core.current.requests.outstanding === 0 && !this.hasCacheCalls
     await Promise.all([pollUntil(hasResponses, closeMsMax), pollUntil(mayRepeatAll, closeMsMax)])
     this.port.close()
   }

@@ -5,8 +5,9 @@
 //
 // Invariant: a call is sent again to a new holder only if it is idempotent, or certainly had no effect.
 
-import { type ErrorCode, type ErrorDetails, RingspunError, withRemedy } from '../../base/errors.js'
+import { type ErrorCode, type ErrorDetails, RingspunError } from '../../base/errors.js'
 import { within } from '../../runtime/threads/within.js'
+import { errorOfFailure } from './failures.js'
 import type { AdminCall, Failure, FromAttached, OwnerRequest, ToAttached } from './handle.js'
 
 /** How long to wait for the owning thread to store a change, which includes waiting for other clients. */
@@ -150,9 +151,12 @@ export class OwnerCalls {
   }
 }
 
-function errorOf(call: OwnerCall, { code, reason, details, remedy }: Failure): RingspunError {
-  const error = new RingspunError(call.code ?? code, reason, { ...details, ...call.details })
-  return remedy !== undefined && error.code === code ? withRemedy(error, remedy) : error
+function errorOf(call: OwnerCall, failure: Failure): RingspunError {
+  const { code = failure.code } = call
+  const details = { ...failure.details, ...call.details }
+  return errorOfFailure(
+    code === failure.code ? { ...failure, details } : { code, reason: failure.reason, details },
+  )
 }
 
 export function closedBeforeResponse(details: ErrorDetails): RingspunError {

@@ -12,10 +12,10 @@ import { version } from '../../base/version.js'
 import type { BucketProperties, ClusterHandle } from '../../client/api/api.js'
 import type { Admin } from '../../client/api/operator.js'
 import { bucketShape, type ClusterSettings } from '../../client/arguments/options.js'
+import { plainFailure } from '../../client/attach/failures.js'
 import {
   type AttachPort,
   type BucketChange,
-  type Failure,
   type FromAttached,
   type GivenBucket,
   makeHandle,
@@ -25,6 +25,7 @@ import {
   type Welcome,
 } from '../../client/attach/handle.js'
 import type { NotStored } from '../../client/attach/unstored-buckets.js'
+import type { CacheContext } from '../../client/cache/loading/context.js'
 import { memoryUse } from '../../client/catalog/bucket-memory.js'
 import type { Buckets } from '../../client/catalog/buckets.js'
 import type { ClusterCore } from '../../client/cluster/core.js'
@@ -52,6 +53,7 @@ import { processesDirectory } from '../../storage/data-directory.js'
 import type { DiskSteps } from '../../storage/disk-steps.js'
 import type { HostHome } from '../home/host-home.js'
 import type { Housekeeping } from '../transactions/housekeeping.js'
+import { CacheCallRunner } from './cache-calls.js'
 
 interface Attached {
   /** The `bucket-state` messages that the thread has yet to confirm. */
@@ -79,6 +81,7 @@ export interface AttachedThreadsOptions {
   readonly home: HostHome | undefined
   readonly isHolder: boolean
   readonly admin: () => Admin
+  readonly openCache: (name: string) => CacheContext<unknown>
   readonly finishCopies: () => Promise<void>
   readonly ring: () => Ring
   readonly view: () => NodesChanged | undefined
@@ -191,6 +194,7 @@ export class AttachedThreads {
     this.ringer ??= new Ringer(shared.bells, machine.switchboard)
     return new HolderRelay({
       isPortable,
+      runnerFor: (leases) => new CacheCallRunner(this.options.core, this.options.openCache, leases),
       intercept: (request, reply) => routeToHome(this.options.core.current, request, reply),
       messageBytesMax: this.options.messageBytesMax,
       shared,
@@ -444,12 +448,6 @@ export class AttachedThreads {
     }
     this.ringer?.close()
   }
-}
-
-function plainFailure(error: unknown): Failure {
-  if (error instanceof RingspunError)
-    return { code: error.code, reason: error.message, details: error.details, remedy: error.remedy }
-  return { code: 'storage-unavailable', reason: (error as Error).message, details: {} }
 }
 
 function send(port: AttachPort, message: ToAttached): void {

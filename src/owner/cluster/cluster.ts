@@ -10,6 +10,7 @@ import { type ClusterSettings, checkBucketOptions, publicOptions } from '../../c
 import type { AttachPort, Route } from '../../client/attach/handle.js'
 import { ClusterBucket } from '../../client/bucket/bucket.js'
 import { countExpiring, type KeyCount } from '../../client/bucket/count.js'
+import { openForClient } from '../../client/cache/open-cache.js'
 import { Buckets } from '../../client/catalog/buckets.js'
 import { CatalogFiles } from '../../client/catalog/buckets-file.js'
 import { copyBucket } from '../../client/catalog/copy-bucket.js'
@@ -138,6 +139,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       openedAt: this.openedAt,
       messageBytesMax,
       admin: () => this.admin,
+      openCache: (name) => openForClient(this, name),
       finishCopies: () => this.quorums.finish(),
       ring: () => this.dispatcher.gateway.ring ?? this.ring,
       view: () => this.dispatcher.view,

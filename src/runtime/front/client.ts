@@ -204,6 +204,11 @@ export class FrontClient {
     return this.view.settledRing() === ring && !this.view.isDetached
   }
 
+  /** Whether a record with a value of this size fits into a log. */
+  fits(key: KeyWords, bytes: number): boolean {
+    return recordUnits(key.length, bytes) <= this.memory.shape.logUnits
+  }
+
   /** Whether a write for this hash would go to the front, if there is room. */
   accepts(hash: number): boolean {
     return !this.isReadOnly && this.route(hash) !== undefined && !this.view.isDetached

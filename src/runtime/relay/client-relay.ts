@@ -31,6 +31,7 @@ import type {
 } from './messages.js'
 import { PortableTransport } from './portable-transport.js'
 import { type RelayedActivity, relayedActivity } from './relayed-activity.js'
+import { RelayedCalls } from './relayed-calls.js'
 import { RelayedLeases } from './relayed-leases.js'
 import { type ReadPorts, RelayedReads } from './relayed-reads.js'
 import { RelayedCacheOptions, RelayedGenerations, RelayedInvalidations } from './relayed-tables.js'
@@ -38,6 +39,10 @@ import { RelayedCacheOptions, RelayedGenerations, RelayedInvalidations } from '.
 const countersEveryMs = 1_000
 /** How long to wait for a holder process that hangs or is being replaced. */
 const holderMsMax = 10_000
+/**
+ * The requests whose order among the cache calls matters. A renewal, for one, must not wait behind a burst.
+ */
+const followsCalls: ReadonlySet<Ask['type']> = new Set(['take', 'forbid-storing', 'sync'])
 const holderIsLate = () =>
   new RingspunError('deadline', `the holder process did not respond within ${holderMsMax} ms`)
 
@@ -59,6 +64,8 @@ interface ClientRelayOptions {
 export class ClientRelay {
   readonly shared: SharedState
   readonly leases: RelayedLeases
+  /** Undefined if the holder runs no cache calls for this client. */
+  readonly calls: RelayedCalls | undefined
   readonly invalidations: RelayedInvalidations
   readonly cacheOptions: RelayedCacheOptions
   readonly activity: RelayedActivity
@@ -96,13 +103,15 @@ export class ClientRelay {
       (ask) => this.askAboutLease(ask),
       (lease) => post({ type: 'relay-release', lease }),
     )
+    if (!start.isPortable && options.routing === 'client')
+      this.calls = new RelayedCalls(this.leases, (message) => this.postRequests(message))
     this.invalidations = new RelayedInvalidations(
       this.shared.invalidations,
       start.process,
-      post,
+      this.postInOrder,
       start.isPortable,
     )
-    this.cacheOptions = new RelayedCacheOptions(this.shared.cacheOptions, post)
+    this.cacheOptions = new RelayedCacheOptions(this.shared.cacheOptions, this.postInOrder)
     this.take(start.news)
     this.takeCounters(start)
     this.knownCounters = this.status.counters.rowOf(thread).slice()
@@ -143,6 +152,12 @@ export class ClientRelay {
     this.options.post(requests)
   }
 
+  /** A message about the tables of caches must not overtake the calls that wait for their batch. */
+  private readonly postInOrder = (message: RelayToHolder): void => {
+    if (this.calls === undefined) this.options.post(message)
+    else this.calls.postInOrder(message)
+  }
+
   transport(startCount: number, messageBytesMax: number): Transport {
     const { shared, options } = this
     if (!options.start.isPortable)
@@ -166,6 +181,8 @@ export class ClientRelay {
     switch (message.type) {
       case 'relay-reads':
         return this.reads?.receive(message.bytes)
+      case 'relay-calls':
+        return this.calls?.receive(message.bytes)
       case 'relay-news':
         if (message.news !== undefined) this.take(message.news)
         if (message.frames !== undefined) this.mailboxes.receive(message.frames, () => {})
@@ -218,7 +235,7 @@ export class ClientRelay {
   /** Returns a number that changes as the holder answers the requests that were sent before this call. */
   progress(): () => number {
     const { lastAsk } = this
-    return () => Math.min(lastAsk, this.lastAnswered)
+    return () => Math.min(lastAsk, this.lastAnswered) + (this.calls?.replies ?? 0)
   }
 
   /** Returns the recent memory usage of a bucket that has its own `memory` budget. */
@@ -239,7 +256,9 @@ export class ClientRelay {
   private ask(ask: Ask): Promise<Reply> {
     if (this.isClosed) return Promise.resolve(undefined)
     const call = ++this.lastAsk
-    this.options.post({ type: 'relay-ask', call, ask })
+    const message = { type: 'relay-ask', call, ask } as const
+    if (followsCalls.has(ask.type)) this.postInOrder(message)
+    else this.options.post(message)
     return new Promise((resolve) => {
       this.asks.set(call, (answer) => {
         // Record the lease synchronously, because the next message may report that it has ended.
@@ -276,6 +295,7 @@ export class ClientRelay {
   close(): void {
     this.isClosed = true
     clearInterval(this.counting)
+    this.calls?.close()
     for (const settle of this.asks.values()) settle(undefined)
     this.asks.clear()
   }

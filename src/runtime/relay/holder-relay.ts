@@ -17,7 +17,7 @@ import type { SharedReads } from '../shared/shared-reads.js'
 import type { StatusTable } from '../shared/status-table.js'
 import { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } from '../threads/clock.js'
 import { Doorbell, type Ringer } from '../threads/doorbell.js'
-import { Leases } from '../threads/leases.js'
+import { type Lease, Leases } from '../threads/leases.js'
 import type { Switchboard } from '../threads/port-router.js'
 import { type SharedState, wireBetween } from '../threads/shared-state.js'
 import { Transport } from '../threads/transport.js'
@@ -35,10 +35,18 @@ import type {
   TableChanges,
 } from './messages.js'
 import { PortableRelay } from './portable-transport.js'
+import { CallServer, type RunCall } from './relayed-calls.js'
 import { answerReads } from './relayed-reads.js'
 import { TableWatch } from './table-watch.js'
 
+/** The leases that the holder takes and releases on a client's behalf. */
+export interface ClientLeases {
+  readonly leases: Leases
+  release(lease: Lease): void
+}
+
 interface HolderRelayOptions {
+  readonly runnerFor: (leases: ClientLeases) => { readonly run: RunCall }
   /** True for a client whose memory layout or messages differ from the holder's. */
   readonly isPortable: boolean
   /** Sees the requests of such a client. If it returns true, it has taken the request over. */
@@ -56,7 +64,7 @@ interface HolderRelayOptions {
   readonly post: (message: RelayToClient) => void
   /** Returns the memory usage of the buckets that have their own `memory` budget. */
   readonly memoryUses: () => MemoryUses
-  /** Called when the client does not respond in time, or sends malformed gets. */
+  /** Called when the client does not respond in time, or sends malformed gets or calls. */
   readonly cutOff: () => void
 }
 
@@ -80,6 +88,7 @@ export class HolderRelay {
   private readonly cacheOptions: CacheOptionsTable
   private readonly activity: SharedActivity
   private readonly watch: TableWatch
+  private readonly calls: CallServer
   /** Stops accepting wake ports from the nodes. */
   private readonly unlisten: () => void
   private readonly counting: NodeJS.Timeout
@@ -108,6 +117,12 @@ export class HolderRelay {
     this.cacheOptions = new CacheOptionsTable(shared.cacheOptions, thread)
     this.activity = sharedActivity(shared, thread, () => !this.isClosed)
     this.watch = new TableWatch(shared, status, thread, this.leases, options.isPortable)
+    const runner = options.runnerFor({ leases: this.leases, release: (lease) => this.release(lease) })
+    this.calls = new CallServer({
+      run: (call) => runner.run(call),
+      post: (bytes) => this.postResults(bytes),
+      leased: (lease) => this.watch.watchLease(lease),
+    })
     this.bell = new Doorbell(shared.bells, thread, generation, this.rung, () => setImmediate(this.rung))
     this.unlisten = options.switchboard.listenFor(thread, (port) => this.bell.listen(port))
     this.counting = setInterval(() => this.sendCounters(), countersEveryMs)
@@ -181,16 +196,16 @@ export class HolderRelay {
     }, headsEveryMs)
   }
 
-  private takeChanges(): TableChanges | undefined {
-    const news = this.watch.take()
+  private takeChanges(withDeciders = true): TableChanges | undefined {
+    const news = this.watch.take(withDeciders)
     const generations = news?.generations
     if (generations !== undefined) this.options.changeFile?.add({ type: 'relay-news', news: { generations } })
     return news
   }
 
   /** Sends the client all changes so far. */
-  sendChanges(): void {
-    const news = this.takeChanges()
+  sendChanges(withDeciders = true): void {
+    const news = this.takeChanges(withDeciders)
     if (news !== undefined) this.options.post({ type: 'relay-news', news, frames: undefined })
   }
 
@@ -218,7 +233,9 @@ export class HolderRelay {
     const { shared, ringer } = this.options
     switch (message.type) {
       case 'relay-reads':
-        return this.read(message.bytes)
+        return this.unlessMalformed(() => this.read(message.bytes))
+      case 'relay-calls':
+        return this.unlessMalformed(() => this.calls.receive(message.bytes))
       case 'relay-file-opened':
         this.readsChangeFile = true
         return
@@ -237,9 +254,7 @@ export class HolderRelay {
         this.confirms.get(message.call)?.()
         return
       case 'relay-release':
-        this.watch.forgetLease(message.lease)
-        this.leases.release(message.lease)
-        return
+        return this.release(message.lease)
       case 'relay-invalidate': {
         const { slots, how, wall, isKey } = message
         if (isKey) for (const slot of slots) this.invalidations.raiseKey(slot, wall, how)
@@ -265,15 +280,31 @@ export class HolderRelay {
     }
   }
 
-  private read(gets: Uint8Array): void {
+  private unlessMalformed(handle: () => void): void {
     try {
-      const bytes = answerReads(this.options.reads, gets)
-      this.sendChanges()
-      this.options.post({ type: 'relay-reads', bytes })
+      handle()
     } catch (error) {
       onlyMalformed(error)
       this.options.cutOff()
     }
+  }
+
+  private read(gets: Uint8Array): void {
+    const bytes = answerReads(this.options.reads, gets)
+    this.sendChanges()
+    this.options.post({ type: 'relay-reads', bytes })
+  }
+
+  /** Caches have no deciders, whose table is the slowest to compare. */
+  private postResults(bytes: Uint8Array): void {
+    if (this.isClosed) return
+    this.sendChanges(false)
+    this.options.post({ type: 'relay-calls', bytes })
+  }
+
+  private release(lease: Lease): void {
+    this.watch.forgetLease(lease)
+    this.leases.release(lease)
   }
 
   private respond(ask: Ask, call: number): void {

@@ -6,6 +6,7 @@
 //       | <------------------------- relay-news |   responses, with all table changes so far
 //       | relay-envelopes -------------------> |   the same between releases (portable-transport.ts)
 //       | <---------- relay-reads -----------> |   gets, and their results (relayed-reads.ts)
+//       | <---------- relay-calls -----------> |   cache calls, and their results (relayed-calls.ts)
 //       | relay-ask -------------------------> |
 //       | <------------------------ relay-told |
 //       | <--------------------- relay-confirm |   after a change to a bucket (storage/change-file.ts)
@@ -85,6 +86,12 @@ export interface RelayReads {
   readonly bytes: Uint8Array
 }
 
+/** The same applies to this one. */
+export interface RelayCalls {
+  readonly type: 'relay-calls'
+  readonly bytes: Uint8Array
+}
+
 export type Reply = Lease | boolean | number | undefined
 
 export type MemoryUses = readonly (readonly [bucket: string, use: PoolUse])[]
@@ -113,6 +120,7 @@ export type Ask =
 
 export type RelayToClient =
   | RelayReads
+  | RelayCalls
   | {
       readonly type: 'relay-news'
       readonly news: TableChanges | undefined
@@ -131,6 +139,7 @@ export type RelayToClient =
 
 export type RelayToHolder =
   | RelayReads
+  | RelayCalls
   | { readonly type: 'relay-frames'; readonly frames: Uint8Array }
   /** `readBytes` is the size of the envelopes that the client has read since its last such message. */
   | {

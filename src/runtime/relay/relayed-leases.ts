@@ -11,6 +11,8 @@ import { type Ask, idOf, type Reply } from './messages.js'
 
 export class RelayedLeases {
   private readonly valid = new Set<number>()
+  /** The leases that the holder has released while it stored their entries. */
+  private readonly gone = new Set<number>()
   /** Callbacks that cancel this thread's pending waits. */
   private readonly waits = new Set<() => void>()
 
@@ -27,6 +29,11 @@ export class RelayedLeases {
   /** Called when the holder process's response to `take` arrives. */
   taken(lease: Lease): void {
     this.valid.add(idOf(lease))
+  }
+
+  /** Called when the holder has released a lease, so that `release` need not send a message. */
+  released(lease: Lease): void {
+    if (this.valid.delete(idOf(lease))) this.gone.add(idOf(lease))
   }
 
   ended(id: number): void {
@@ -55,7 +62,7 @@ export class RelayedLeases {
 
   release(lease: Lease): void {
     this.valid.delete(idOf(lease))
-    this.sendRelease(lease)
+    if (!this.gone.delete(idOf(lease))) this.sendRelease(lease)
   }
 
   /** Resolves when the load has finished, or as soon as `signal` is aborted. */

@@ -74,7 +74,7 @@ export class TableWatch {
   }
 
   /** Returns all changes since the last call, or undefined if there are none. */
-  take(): TableChanges | undefined {
+  take(withDeciders = true): TableChanges | undefined {
     const news = {
       ...this.changedStatus(),
       ...this.changedGenerations(),
@@ -82,7 +82,7 @@ export class TableWatch {
       ...this.changedSnapshots(),
       ...this.changedInvalidations(),
       ...this.changedCacheOptions(),
-      ...this.changedDeciders(),
+      ...(withDeciders ? this.changedDeciders() : undefined),
       ...this.changedClock(),
       ...this.changedLeases(),
     }

@@ -50,6 +50,11 @@ export class ChangeQueue {
     return applied
   }
 
+  /** Whether a change of the key is in progress. */
+  has(cache: string, text: string): boolean {
+    return this.waiting.has(`${cache}\0${text}`)
+  }
+
   private async occupy(key: string, first: KeyChange, applied: Promise<unknown>): Promise<void> {
     const steps: Step[] = []
     this.waiting.set(key, steps)

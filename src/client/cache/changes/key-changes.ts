@@ -1,14 +1,16 @@
 // The steps of a `set` or `delete` on this host: revoke the key's load, and then write to the store. A cache
-// with a tier runs them around its call of the tier (tier-changes.ts).
+// with a tier runs them around its call of the tier (tier-changes.ts). A socket client asks the holder to run
+// them.
 //
 // Invariant: all steps of a change share its deadline.
 
+import { type ChangeCall, noBytes } from '../../../runtime/relay/call-codec.js'
 import type { KeyInput } from '../../api/api.js'
 import { type Entries, rethrowUnlessStoreFailure } from '../store/entries.js'
 import type { CacheEntry } from '../store/entry.js'
 import type { StoredKey } from '../store/key-space.js'
 import type { CacheTables } from '../thread/tables.js'
-import type { ChangeDeadline } from './change-deadline.js'
+import { type ChangeDeadline, fenceMsMax } from './change-deadline.js'
 import type { EntryChanges } from './entry-changes.js'
 import { revokeLoad } from './revocation.js'
 
@@ -20,27 +22,55 @@ export interface ChangeContext {
   readonly scopeSlots: readonly number[]
 }
 
-/** Returns undefined if the value is stored at once. */
+/**
+ * Returns undefined if the value is stored at once. A socket client learns of earlier invalidations only from
+ * the holder, and then renumbers the entry, unless `keepsNumber` says that a later one could be among them.
+ */
 export function setKey(
   context: ChangeContext,
   stored: StoredKey,
   entry: CacheEntry,
   deadline: ChangeDeadline,
+  keepsNumber: () => boolean = () => false,
 ): Promise<undefined> | undefined {
-  const { key } = stored
-  const revoked = revokeLoad(context, stored, deadline)
-  if (revoked === undefined) return storeRevoked(context, key, entry, deadline)
-  return revoked.then((latest) => storeRevoked(context, key, renumbered(entry, latest), deadline))
+  const here = () => setHere(context, stored, entry, deadline, keepsNumber)
+  const asked = askHolder(
+    context,
+    { text: stored.text, deadline, renumbers: !keepsNumber(), isRare: false },
+    entry.bytes,
+  )
+  return asked === undefined ? here() : asked.then((result) => (result === undefined ? here() : undefined))
 }
 
-/** The last step of a `set`. */
-export function storeRevoked(
+/**
+ * Returns undefined if the holder runs no changes for this thread, and resolves to it if the holder declines.
+ */
+function askHolder(
+  { entries: { holder } }: ChangeContext,
+  call: Pick<ChangeCall, 'text' | 'renumbers' | 'isRare'> & { readonly deadline: ChangeDeadline },
+  entry: Uint8Array,
+): Promise<boolean | undefined> | undefined {
+  if (!holder?.isUsable) return undefined
+  const waits = { progress: holder.progress, extraMs: fenceMsMax }
+  return call.deadline.wait(holder.change(call, entry), 'the holder process', waits)
+}
+
+function setHere(
   context: ChangeContext,
-  key: KeyInput,
+  stored: StoredKey,
   entry: CacheEntry,
   deadline: ChangeDeadline,
+  keepsNumber: () => boolean,
 ): Promise<undefined> | undefined {
-  return context.changes.set(key, pastFence(context, key, entry), deadline)
+  const { key } = stored
+  const store = (latest?: number) =>
+    context.changes.set(
+      key,
+      pastFence(context, key, keepsNumber() ? entry : renumbered(entry, latest)),
+      deadline,
+    )
+  const revoked = revokeLoad(context, stored, deadline)
+  return revoked === undefined ? store() : revoked.then(store)
 }
 
 /** A copied table may have been missing an earlier invalidation, which must not void this entry. */
@@ -64,6 +94,17 @@ export function removeKey(
   stored: StoredKey,
   deadline: ChangeDeadline,
   isRare = false,
+): boolean | Promise<boolean> {
+  const here = () => removeHere(context, stored, deadline, isRare)
+  const asked = askHolder(context, { text: stored.text, deadline, renumbers: false, isRare }, noBytes)
+  return asked === undefined ? here() : asked.then((existed) => existed ?? here())
+}
+
+function removeHere(
+  context: ChangeContext,
+  stored: StoredKey,
+  deadline: ChangeDeadline,
+  isRare: boolean,
 ): boolean | Promise<boolean> {
   const revoked = revokeLoad(context, stored, deadline)
   if (revoked === undefined) return removeRevoked(context, stored, deadline, isRare)

@@ -20,6 +20,7 @@ import { loadEnded } from '../../cluster/diagnostics.js'
 import type { CacheGetOptions, Load, Loader, Tagged } from '../api/api.js'
 import { fenceLoad } from '../changes/revocation.js'
 import { type CacheEntry, isInFuture } from '../store/entry.js'
+import type { Grant } from '../store/holder-calls.js'
 import { type StoredKey, tagNames } from '../store/key-space.js'
 import { type LoadInFlight, timerDelayMsMax } from '../thread/calls.js'
 import { holder } from '../thread/circuit-breaker.js'
@@ -31,6 +32,7 @@ import {
   foregroundStallMs,
   type LeaseEnd,
   outwaitLease,
+  overdueMs,
   startHeartbeat,
   storingStallMs,
 } from './lease-heartbeat.js'
@@ -63,8 +65,6 @@ export interface LoadRequest<T> extends StoredKey {
 /** The statistic that counts the call that started a load. It is reported as soon as it is known. */
 type CallKind = 'hits' | 'misses' | 'joined'
 
-/** How long after the load's timeout another thread may take over the lease. */
-const overdueMs: Millis = 500
 /** `loads` are this thread's loads that other calls may join, by key. */
 type JoinableContext<T> = LoadContext<T> & { readonly loads: Map<string, KeyLoad<T>> }
 
@@ -284,6 +284,8 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
       this.classify('misses')
       return this.load(noHistory)
     }
+    const grant = this.context.entries.holder?.claim(this.request.leaseKey)
+    if (grant !== undefined) return this.lead(grant.lease, grant)
     announceDataTag(options, this.context)
     // The result of another load will be newer than this. Anything older may predate a `delete`.
     const since = cacheWall()
@@ -348,16 +350,15 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
   }
 
   /** Loads the key. `lease` is undefined if none is available, or if it is stuck in another thread. */
-  private async lead(lease: Lease | undefined): Promise<LoadOutcome<T> | undefined> {
+  private async lead(lease: Lease | undefined, grant?: Grant): Promise<LoadOutcome<T> | undefined> {
     const { awaited } = this.claim
     const claim = { lease, awaited, outage: this.context.tables.breaker.outageOf(holder) }
     this.phase = { name: 'checking', claim }
     if (this.hasTimers) this.startTimers()
     const { key, text } = this.request
     // The loader never runs before the call has joined, or within the hit that has started a refresh.
-    const known = await (this.context.entries.hasNoHistory(key, text) && !this.isForced
-      ? noHistory
-      : this.findKnown())
+    const isNew = grant ? grant.entry === undefined : this.context.entries.hasNoHistory(key, text)
+    const known = await (isNew && !this.isForced ? noHistory : this.findKnown(grant))
     this.classify('type' in known && known.type !== 'failed' ? 'hits' : 'misses')
     if (!('type' in known)) return await this.load(known)
     this.release(claim)
@@ -375,20 +376,20 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
 
   /**
    * Looks for a result that makes the load unnecessary. Another thread may have loaded the key before this
-   * one got the lease, or a load may have just failed.
+   * one got the lease, or a load may have just failed. A `grant` has made both reads already.
    */
-  private async findKnown(): Promise<LoadOutcome<T> | History> {
+  private async findKnown(grant: Grant | undefined): Promise<LoadOutcome<T> | History> {
     const { entries, tables, scopeSlots } = this.context
     const { key, text, newerThan, options } = this.request
     const { invalidations } = tables
     const { isForced } = this
-    const entry = entryFor(options, await entries.read(key))
+    const entry = entryFor(options, grant ? grant.entry : await entries.read(key))
     const state = entry?.stateAt(cacheWall(), invalidations, scopeSlots) ?? 'gone'
     const fresh = state === 'fresh' ? entry : undefined
     // A forced load has no use for an entry that only seems newer because the clock has moved backwards.
     const isNewer = (at: Millis) => at > newerThan && (!isForced || at <= cacheWall())
     if (fresh !== undefined && isNewer(fresh.createdAt)) return { type: 'entry', entry: fresh, isFound: true }
-    const outcome = entryFor(options, await entries.readOutcome(text))
+    const outcome = grant ? undefined : entryFor(options, await entries.readOutcome(text))
     const history = {
       previous: state === 'gone' ? undefined : entry,
       // A refresh before the expiry must not reuse the tier's identical value.

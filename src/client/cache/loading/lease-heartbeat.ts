@@ -18,6 +18,9 @@ export const foregroundStallMs: Millis = 5_000
 /** While a load stores its result, a `set` or `delete` of its key waits this long for a renewal. */
 export const storingStallMs: Millis = 600
 
+/** How long after the load's timeout another thread may take over the lease. */
+export const overdueMs: Millis = 500
+
 export type LeaseEnd = 'ended' | 'stalled' | 'stuck'
 
 type AnyLeases = CacheTables['leases']

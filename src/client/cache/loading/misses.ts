@@ -5,14 +5,17 @@
 // a `delete`. It lets an earlier load finish first, so a key still has one loader at a time in this thread.
 
 import type { Millis } from '../../../base/units.js'
+import type { LeaseTerms } from '../../../runtime/relay/call-codec.js'
 import { cacheWall, now } from '../../../runtime/threads/clock.js'
 import type { ClusterCore } from '../../cluster/core.js'
+import type { EntryState } from '../store/entry.js'
 import type { CacheTables } from '../thread/tables.js'
 import { type CacheContext, type Call, stateOf } from './context.js'
-import { entryFor, tokenOf } from './internal-tags.js'
+import { announceDataTag, entryFor, tokenOf } from './internal-tags.js'
 import { KeyLoad, type LoadRequest } from './key-load.js'
+import { backgroundStallMs, foregroundStallMs, overdueMs } from './lease-heartbeat.js'
 import { abortedCall, unlessAborted, untilAborted } from './load-waiters.js'
-import type { LoadSuccess } from './outcome.js'
+import type { LoadOutcome, LoadSuccess } from './outcome.js'
 
 /** A call that has started or joined a load. */
 interface Joined<T> {
@@ -73,7 +76,8 @@ export class Misses<T> {
     if (caches.areCopies && mode === 'load') await untilAborted(caches.catchUp(), signal)
     let startNumber = caches.invalidations.last
     // A call that need not read still yields once, so that it does not overtake an earlier batch.
-    const read = mode !== 'normal' ? undefined : call.isMissing ? noEntry : entries.read(call.stored)
+    const read =
+      mode !== 'normal' ? undefined : call.isMissing ? noEntry : entries.read(call.stored, this.termsOf(call))
     const found = read && (await untilAborted(read, signal))
     const entry = entryFor(call.options, found)
     const hasMoved = caches !== this.core.current.caches
@@ -93,6 +97,21 @@ export class Misses<T> {
     counts.count(state === 'fresh' ? 'hits' : 'staleHits')
     if (state !== 'fresh') this.refresh(call, entry.createdAt)
     return { type: 'entry', entry }
+  }
+
+  /** Returns the lease that a socket client takes along with its read, if the key must be loaded. */
+  private termsOf({ stored, loader, options }: Call<T>): LeaseTerms | undefined {
+    const { context } = this
+    if (context.entries.holder === undefined) return undefined
+    announceDataTag(options, context)
+    const allowanceMs = typeof loader === 'function' ? 0 : loader.allowanceMs
+    return {
+      key: context.keys.identify(stored, tokenOf(options)?.text).leaseKey,
+      msMax: context.settings.timeout + overdueMs + allowanceMs,
+      stallMs: foregroundStallMs + allowanceMs,
+      refreshStallMs: backgroundStallMs + allowanceMs,
+      wall: cacheWall(),
+    }
   }
 
   /** Returns the tables of a new holder, once they have all invalidations that preceded the call. */
@@ -141,48 +160,58 @@ export class Misses<T> {
     return known.join()
   }
 
-  private async waitForLoad(joined: Joined<T>): Promise<LoadSuccess<T>> {
-    const { request, fallbackAt } = joined
-    let { load, isTooOld, caches, startNumber } = joined
-    const { entries, scopeSlots } = this.context
-    const { signal } = request.options
-    for (let isRetry = false; ; isRetry = true) {
-      if (isRetry) {
-        if (caches !== this.core.current.caches) {
-          caches = await this.currentTables(signal)
-          startNumber = caches.invalidations.last
-        }
-        // This load is newer than the one that the call has joined, and therefore newer than the call.
-        load = this.joinLoad(request, 'retry')
-        isTooOld = false
-      }
-      const reattached = isTooOld ? caches.retirement.signal : undefined
-      const patienceMs = Math.max(0, Math.ceil((fallbackAt ?? Number.POSITIVE_INFINITY) - now()))
-      let outcome = await unlessAborted(load.waiters.wait(signal, patienceMs), reattached)
-      if (isTooOld && (outcome !== undefined || reattached?.aborted)) continue
-      if (fallbackAt !== undefined && (outcome === undefined || outcome.type === 'failed')) {
-        // Read the entry again, because it may have been removed or replaced since the call started.
-        const entry = entryFor(request.options, await untilAborted(entries.read(request.key), signal))
-        if (entry !== undefined && stateOf(this.context, entry, cacheWall()) !== 'gone')
-          return { type: 'entry', entry }
-      }
-      outcome ??= await unlessAborted(load.join().waiters.wait(signal), reattached)
-      if (outcome === undefined || isTooOld) continue
-      if (load.request !== request && outcome.type === 'entry' && outcome.isFound === true) {
-        // Another call's load may have found this entry before this call started, and the key may have been
-        // deleted in between.
-        const entry = entryFor(request.options, await untilAborted(entries.read(request.key), signal))
-        if (entry !== undefined && stateOf(this.context, entry, cacheWall()) === 'fresh')
-          return { type: 'entry', entry }
-        continue
-      }
-      const { entry } = outcome
-      // If the outcome was invalidated after its load started, and possibly before this call, it is too old
-      // to return.
-      if (entry !== undefined && startNumber > entry.number && entry.isVoid(caches.invalidations, scopeSlots))
-        continue
+  private async waitForLoad(first: Joined<T>): Promise<LoadSuccess<T>> {
+    for (let joined = first; ; joined = await this.rejoin(joined)) {
+      const outcome = await this.outcomeOf(joined)
+      if (outcome === undefined) continue
       if (outcome.type === 'failed') throw outcome.error
       return outcome
     }
+  }
+
+  /** Joins a load that is newer than the one that the call has joined, and therefore newer than the call. */
+  private async rejoin(joined: Joined<T>): Promise<Joined<T>> {
+    let { caches, startNumber } = joined
+    if (caches !== this.core.current.caches) {
+      caches = await this.currentTables(joined.request.options.signal)
+      startNumber = caches.invalidations.last
+    }
+    return { ...joined, load: this.joinLoad(joined.request, 'retry'), isTooOld: false, caches, startNumber }
+  }
+
+  /** Waits for the load, or settles for the entry in `grace`. Undefined if the call needs another load. */
+  private async outcomeOf(joined: Joined<T>): Promise<LoadOutcome<T> | undefined> {
+    const { request, load, isTooOld, caches, fallbackAt } = joined
+    const { signal } = request.options
+    const reattached = isTooOld ? caches.retirement.signal : undefined
+    const patienceMs = Math.max(0, Math.ceil((fallbackAt ?? Number.POSITIVE_INFINITY) - now()))
+    let outcome = await unlessAborted(load.waiters.wait(signal, patienceMs), reattached)
+    if (isTooOld && (outcome !== undefined || reattached?.aborted)) return undefined
+    if (fallbackAt !== undefined && (outcome === undefined || outcome.type === 'failed')) {
+      // The entry may have been removed or replaced since the call started.
+      const fallback = await this.readAgain(request, (state) => state !== 'gone')
+      if (fallback !== undefined) return fallback
+    }
+    outcome ??= await unlessAborted(load.join().waiters.wait(signal), reattached)
+    if (outcome === undefined || isTooOld) return undefined
+    // Another call's load may have found this entry before this call started, and the key may have been
+    // deleted in between.
+    if (load.request !== request && outcome.type === 'entry' && outcome.isFound === true)
+      return this.readAgain(request, (state) => state === 'fresh')
+    return this.isInvalidated(joined, outcome) ? undefined : outcome
+  }
+
+  private async readAgain(
+    { key, options }: LoadRequest<T>,
+    accepts: (state: EntryState) => boolean,
+  ): Promise<LoadSuccess<T> | undefined> {
+    const entry = entryFor(options, await untilAborted(this.context.entries.read(key), options.signal))
+    return entry && accepts(stateOf(this.context, entry, cacheWall())) ? { type: 'entry', entry } : undefined
+  }
+
+  /** Whether the outcome was invalidated after its load started, and possibly before the call. */
+  private isInvalidated({ caches, startNumber }: Joined<T>, { entry }: LoadOutcome<T>): boolean {
+    if (entry === undefined || startNumber <= entry.number) return false
+    return entry.isVoid(caches.invalidations, this.context.scopeSlots)
   }
 }

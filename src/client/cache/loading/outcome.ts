@@ -122,6 +122,16 @@ export async function storeOutcome<T>(
     return hasFailedBefore ? changes.removeOutcome(text) : undefined
   if (outcome.type !== 'entry' && entries.writeOutcomeToFront(text, entry, () => tables.mayStore(lease)))
     return
+  const isOutcome = outcome.type !== 'entry'
+  const removesOutcome = !isOutcome && hasFailedBefore === true
+  const inHolder = (releases: boolean) =>
+    entries.holder?.store(
+      { text, lease, isOutcome, releases, removesOutcome: releases && removesOutcome },
+      entry,
+    )
+  const hasTierWrite = outcome.type === 'entry' && outcome.forTier !== undefined
+  const stored = hasTierWrite ? undefined : inHolder(true)
+  if (stored !== undefined && (await stored)) return
   let confirmedAt = now()
   const begun = tables.beginStoring(lease, 2 * writeMsMax, stallMs)
   if (!(begun instanceof Promise ? await begun : begun)) {
@@ -141,9 +151,11 @@ export async function storeOutcome<T>(
     if (mayBeOutdated()) await tables.catchUp()
     return !tables.leases.isValid(lease)
   }
+  const writeIfValid = () => tables.mayStore(lease) && entries.write(key, entry)
   const inTier = storeInTier(context, request, outcome, wasRevoked)
   const removed = hasFailedBefore ? changes.removeOutcome(text) : undefined
-  const written = entries.write(key, entry)
+  const relayed = hasTierWrite ? inHolder(false) : undefined
+  const written = relayed?.then((isStored) => isStored || writeIfValid()) ?? entries.write(key, entry)
   if (onWritten !== undefined) written.then(onWritten, onWritten)
   const [isWritten] = await Promise.all([written, removed, inTier])
   if (isWritten) return

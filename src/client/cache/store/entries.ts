@@ -13,6 +13,7 @@ import { limits } from '../../../base/limits.js'
 import type { Millis, NodeId } from '../../../base/units.js'
 import { findLatest, ValuePlace } from '../../../core/versions/encoded-object.js'
 import { bypassed, type FrontClient, type FrontWrite, inFront } from '../../../runtime/front/client.js'
+import type { LeaseTerms } from '../../../runtime/relay/call-codec.js'
 import type { Invalidations } from '../../../runtime/shared/invalidations.js'
 import type { SharedReads } from '../../../runtime/shared/shared-reads.js'
 import { cacheWall, now } from '../../../runtime/threads/clock.js'
@@ -20,6 +21,7 @@ import { within } from '../../../runtime/threads/within.js'
 import { emptyPool, type PoolUse } from '../../../storage/buffer/pools.js'
 import { absent } from '../../../storage/buffer/reader.js'
 import type { KeyInput } from '../../api/api.js'
+import { keyText } from '../../arguments/keys.js'
 import type { ClusterBucket } from '../../bucket/bucket.js'
 import { expiresMax } from '../../bucket/change.js'
 import { totalUse } from '../../catalog/bucket-memory.js'
@@ -31,6 +33,7 @@ import { primaryOf } from '../thread/probes.js'
 import { type DecodedValues, freeze } from './decoded-values.js'
 import { CacheEntry, missingEntry } from './entry.js'
 import { type RoomWait, unlessStuck, whenRoom } from './front-waits.js'
+import { HolderCalls } from './holder-calls.js'
 import { KeyFences } from './key-fences.js'
 import type { PersistedInvalidations } from './persisted-invalidations.js'
 import { WritePath } from './write-path.js'
@@ -49,6 +52,8 @@ const spareMs: Millis = 2_000
 type Bytes = ClusterBucket<Uint8Array>
 
 export class Entries {
+  /** Set in a socket client whose holder runs cache calls. */
+  readonly holder: HolderCalls | undefined
   private readonly prefix: string
   private readonly fences: KeyFences
   /** Aborted when another holder takes over, to which the writes of loads must not move. */
@@ -80,6 +85,8 @@ export class Entries {
     this.valuePath = new WritePath(core, values)
     this.outcomePath = new WritePath(core, outcomes)
     this.prefix = `${name}\0`
+    const { caches } = core.current
+    this.holder = caches.relayedCalls && new HolderCalls(caches.relayedCalls, caches, name, values)
   }
 
   /** The invalidations of the current nodes, against which entries are checked. */
@@ -200,8 +207,12 @@ export class Entries {
     return primaryOf(this.core.current, internalKeys.words.hash)
   }
 
-  /** Reads an entry, with messages if necessary. */
-  async read(key: KeyInput, bucket: Bytes = this.values): Promise<CacheEntry | undefined> {
+  /** Reads an entry, with messages if necessary. With `terms`, the holder may grant the key's lease too. */
+  read(key: KeyInput, terms?: LeaseTerms): Promise<CacheEntry | undefined> {
+    return this.readFrom(this.values, key, terms)
+  }
+
+  private async readFrom(bucket: Bytes, key: KeyInput, terms?: LeaseTerms): Promise<CacheEntry | undefined> {
     const numbers = this.numbers()
     if (numbers?.isRestored === false) {
       const { breaker } = this.core.current.caches
@@ -212,18 +223,32 @@ export class Entries {
         return undefined
       }
     }
-    const found = this.lookUp(bucket, key)
+    const found = this.lookUp(bucket, key, terms)
     const entry = found instanceof Promise ? await found : found
     // A new holder may respond before this thread has restored the invalidations that void the entry.
-    if (this.current() !== this) return this.current().read(key, bucket)
+    if (this.current() !== this) return this.current().readFrom(bucket, key)
     return entry === missingEntry ? undefined : entry
   }
 
   /** Gives `missingEntry` if the key has no entry, and undefined if the store could not tell. */
-  lookUp(bucket: Bytes, key: KeyInput): CacheEntry | Promise<CacheEntry | undefined> {
+  lookUp(bucket: Bytes, key: KeyInput, terms?: LeaseTerms): CacheEntry | Promise<CacheEntry | undefined> {
     const found = continued(this.core, () => this.find(key, bucket))
-    if (found === undefined) return this.fetch(bucket, key, bucket.internalKeys.words.hash)
-    return found === missingEntry ? found : found.copy()
+    if (found !== undefined) return found === missingEntry ? found : found.copy()
+    const { hash } = bucket.internalKeys.words
+    if (!this.holder?.isUsable) return this.fetch(bucket, key, hash)
+    const isOutcome = bucket === this.outcomes
+    const text = isOutcome ? keyText(key).slice(this.prefix.length) : keyText(key)
+    return this.holder
+      .read(text, isOutcome, terms)
+      .then((entry) =>
+        entry === undefined ? this.fetch(bucket, key, hash) : this.received(key, hash, entry),
+      )
+  }
+
+  private received(key: KeyInput, hash: number, entry: CacheEntry): CacheEntry {
+    if (entry === missingEntry) return entry
+    entry.hash = hash
+    return this.isFenced(key, entry) ? missingEntry : entry
   }
 
   private async fetch(
@@ -246,10 +271,7 @@ export class Entries {
         return undefined
       }
       const { value } = result
-      if (value === undefined) return missingEntry
-      const entry = new CacheEntry(value)
-      entry.hash = hash
-      return this.isFenced(key, entry) ? missingEntry : entry
+      return value === undefined ? missingEntry : this.received(key, hash, new CacheEntry(value))
     } catch (error) {
       rethrowUnlessStoreFailure(error)
       if (mayRetry && now() - startedAt > pausedAfterMs) return this.fetch(bucket, key, hash, false)
@@ -342,9 +364,13 @@ export class Entries {
 
   /** Whether shared memory shows that the key has neither an entry nor an outcome. */
   hasNoHistory(key: KeyInput, text: string): boolean {
-    if (this.locate(key, this.values) !== missingEntry) return false
-    const outcomeKey = this.outcomeKey(text)
-    return outcomeKey === undefined || this.locate(outcomeKey, this.outcomes) === missingEntry
+    return this.locate(key, this.values) === missingEntry && this.findOutcome(text) === missingEntry
+  }
+
+  /** Like `locate`, for the outcome of the key's last load. */
+  findOutcome(text: string): CacheEntry | undefined {
+    const key = this.outcomeKey(text)
+    return key === undefined ? missingEntry : this.locate(key, this.outcomes)
   }
 
   /**
@@ -353,7 +379,7 @@ export class Entries {
    */
   readOutcome(text: string): Promise<CacheEntry | undefined> {
     const key = this.outcomeKey(text)
-    return key === undefined ? Promise.resolve(undefined) : this.read(key, this.outcomes)
+    return key === undefined ? Promise.resolve(undefined) : this.readFrom(this.outcomes, key)
   }
 
   async writeOutcome(text: string, entry: CacheEntry): Promise<void> {

@@ -57,6 +57,14 @@ export class WritePath {
     return result
   }
 
+  /** Whether a write of this size goes to the front, at once or when there is room. */
+  takes(key: KeyInput, bytes: number): boolean {
+    const { front, bucket } = this
+    if (front === undefined) return false
+    bucket.internalKeys.prepare(key)
+    return front.fits(bucket.internalKeys.words, bytes) && front.accepts(bucket.internalKeys.words.hash)
+  }
+
   /** The key's node drops such an entry (runtime/node-objects.ts). */
   private warnIfTooLarge(bytes: number): void {
     const { name, properties } = this.bucket

@@ -4,6 +4,7 @@
 import { RingspunError } from '../../../base/errors.js'
 import type { Millis, NodeId } from '../../../base/units.js'
 import type { ClientRelay } from '../../../runtime/relay/client-relay.js'
+import type { RelayedCalls } from '../../../runtime/relay/relayed-calls.js'
 import type { RelayedLeases } from '../../../runtime/relay/relayed-leases.js'
 import { CacheOptionsTable } from '../../../runtime/shared/cache-options.js'
 import type { Counters } from '../../../runtime/shared/counters.js'
@@ -139,6 +140,11 @@ export class CacheTables {
    */
   get areCopies(): boolean {
     return this.relay !== undefined
+  }
+
+  /** Set in a socket client whose holder runs cache calls. */
+  get relayedCalls(): RelayedCalls | undefined {
+    return this.relay?.calls
   }
 
   get isOwner(): boolean {

@@ -5,7 +5,7 @@
 // Invariant: if the tier fails, this host still removes its own copy.
 
 import type { ChangeDeadline } from '../changes/change-deadline.js'
-import { type ChangeContext, removeKey, renumbered, storeRevoked } from '../changes/key-changes.js'
+import { type ChangeContext, removeKey, renumbered, setKey } from '../changes/key-changes.js'
 import { revokeLoad } from '../changes/revocation.js'
 import type { CacheEntry } from '../store/entry.js'
 import type { StoredKey } from '../store/key-space.js'
@@ -37,8 +37,7 @@ export async function setWithTier<T>(
       await change.onAllHosts(removeKey(context, stored, deadline))
       throw error
     }
-    await revokeLoad(context, stored, deadline)
-    await change.onAllHosts(storeRevoked(context, stored.key, entry, deadline))
+    await change.onAllHosts(setKey(context, stored, entry, deadline, () => true))
   })
   return undefined
 }

@@ -1,0 +1,100 @@
+// A socket client's calls of one cache, which the holder runs (runtime/relay/relayed-calls.ts). Whatever the
+// holder declines continues with messages to the nodes.
+//
+// Invariant: a lease that a read has taken is claimed by a load or released within one turn of the event
+// loop.
+
+import type { ChangeCall, LeaseTerms, StoreCall } from '../../../runtime/relay/call-codec.js'
+import type { RelayedCalls } from '../../../runtime/relay/relayed-calls.js'
+import { setImmediate } from '../../../runtime/threads/clock.js'
+import type { Lease } from '../../../runtime/threads/leases.js'
+import { errorOfFailure } from '../../attach/failures.js'
+import type { Failure } from '../../attach/handle.js'
+import type { ClusterBucket } from '../../bucket/bucket.js'
+import { holder } from '../thread/circuit-breaker.js'
+import type { CacheTables } from '../thread/tables.js'
+import { CacheEntry, missingEntry } from './entry.js'
+
+/** A lease that a read has taken. The key had no outcome, and no entry but this one, which was not fresh. */
+export interface Grant {
+  readonly lease: Lease
+  readonly entry: CacheEntry | undefined
+}
+
+type Fields<C> = Omit<C, 'type' | 'cache' | 'entry'>
+
+export class HolderCalls {
+  /** The grants that no load has claimed yet, by the low word of their lease key. */
+  private readonly grants = new Map<number, Grant & { readonly high: number }>()
+  private isReleaseDue = false
+
+  constructor(
+    private readonly calls: RelayedCalls,
+    private readonly tables: CacheTables,
+    private readonly cache: string,
+    private readonly values: ClusterBucket<Uint8Array>,
+  ) {}
+
+  /** False between holders, and while the holder has yet to store the cache's new options. */
+  get isUsable(): boolean {
+    return !this.tables.isDetached && !this.tables.holdsWrites(this.values.name)
+  }
+
+  /** Returns a number that changes whenever the holder responds. */
+  readonly progress = (): number => this.calls.replies
+
+  /** Resolves to `missingEntry` if the key has no entry, and to undefined if the nodes must be asked. */
+  read(text: string, isOutcome: boolean, terms: LeaseTerms | undefined): Promise<CacheEntry | undefined> {
+    const { calls, cache } = this
+    return this.tables.breaker.guard(holder, async () => {
+      const result = await calls.send({ type: 'read', cache, text, isOutcome, terms })
+      if (result.type !== 'found') return undefined
+      const entry = result.entry.length === 0 ? undefined : new CacheEntry(result.entry)
+      if (result.lease !== undefined && terms !== undefined) this.grant(terms, result.lease, entry)
+      return entry ?? missingEntry
+    })
+  }
+
+  private grant({ key }: LeaseTerms, lease: Lease, entry: CacheEntry | undefined): void {
+    const earlier = this.grants.get(key.low)
+    if (earlier !== undefined) this.tables.leases.release(earlier.lease)
+    this.grants.set(key.low, { lease, entry, high: key.high })
+    if (!this.isReleaseDue) setImmediate(this.releaseUnclaimed)
+    this.isReleaseDue = true
+  }
+
+  private readonly releaseUnclaimed = (): void => {
+    this.isReleaseDue = false
+    for (const { lease } of this.grants.values()) this.tables.leases.release(lease)
+    this.grants.clear()
+  }
+
+  /** Returns the lease that a read of the key has just taken. The caller must release it. */
+  claim({ low, high }: LeaseTerms['key']): Grant | undefined {
+    const grant = this.grants.get(low)
+    if (grant?.high !== high) return undefined
+    this.grants.delete(low)
+    return grant
+  }
+
+  /**
+   * Stores the result of a load in the cache front. Resolves to false if that takes a message, and returns
+   * undefined if that is known already. A result whose lease has ended counts as stored.
+   */
+  store(fields: Fields<StoreCall>, { bytes }: CacheEntry): Promise<boolean> | undefined {
+    const isKept = this.values.properties.durability !== 'memory' && !fields.isOutcome
+    if (isKept || !this.isUsable || this.tables.breaker.isOpen(holder)) return undefined
+    const sent = this.calls.send({ type: 'store', cache: this.cache, entry: bytes, ...fields })
+    return sent.then(({ type }) => type !== 'declined')
+  }
+
+  /**
+   * Runs a set, or a delete if `entry` is empty. Resolves to whether the key existed, unless it is declined.
+   */
+  async change(fields: Fields<ChangeCall>, entry: Uint8Array): Promise<boolean | undefined> {
+    const result = await this.calls.send({ type: 'change', cache: this.cache, entry, ...fields })
+    if (result.type === 'failed')
+      throw errorOfFailure(JSON.parse(Buffer.from(result.failure).toString()) as Failure)
+    return result.type === 'declined' ? undefined : result.type === 'yes'
+  }
+}

@@ -1,0 +1,207 @@
+// Carries the cache calls of a client that cannot map the memory. The holder runs each of them as one of its
+// own threads would (owner/attach/cache-calls.ts), which takes one round trip and usually wakes no node.
+//
+// Invariants: the holder receives the calls and the messages about its tables in the order in which they were
+// made. Calls wait for the batch in flight and then leave together, which bounds the holder's work per turn.
+
+import { Reader, viewOf, Writer } from '../../base/bytes.js'
+import { limits } from '../../base/limits.js'
+import { queueMicrotask } from '../threads/clock.js'
+import type { Lease } from '../threads/leases.js'
+import {
+  type CacheCall,
+  type CallResult,
+  declined,
+  readCall,
+  readResult,
+  writeCall,
+  writeResult,
+} from './call-codec.js'
+import type { RelayToHolder } from './messages.js'
+import type { RelayedLeases } from './relayed-leases.js'
+
+const batchBytesMax = 256 * 1024
+/**
+ * A message that waits behind calls may send this many batches ahead, so that it rarely waits for a reply.
+ */
+const batchesMax = 2
+/** The holder declines further reads of a batch. The client repeats them as gets (relayed-reads.ts). */
+const resultBytesMax = 1024 * 1024
+
+interface OpenCall {
+  readonly call: CacheCall
+  readonly resolve: (result: CallResult) => void
+}
+
+type Unsent = OpenCall | { readonly message: RelayToHolder }
+
+/** The client's side. */
+export class RelayedCalls {
+  /** Increases whenever the holder responds. */
+  replies = 0
+  private unsent: Unsent[] = []
+  /** The number of entries at the start of `unsent` that have been sent. */
+  private head = 0
+  private unsentMessages = 0
+  private readonly sent = new Map<number, OpenCall>()
+  private lastSent = 0
+  private batches = 0
+  private isHeld = false
+  private readonly batch = new Writer()
+
+  /** `post` must copy the bytes of a batch before it returns. */
+  constructor(
+    private readonly leases: RelayedLeases,
+    private readonly post: (message: RelayToHolder) => void,
+  ) {}
+
+  get isAwaiting(): boolean {
+    return this.sent.size > 0 || this.head < this.unsent.length
+  }
+
+  /** The result is `declined` once the holder is gone. The call may then have taken effect. */
+  send(call: CacheCall): Promise<CallResult> {
+    if (this.isHeld) return Promise.resolve(declined)
+    if (this.head === this.unsent.length) queueMicrotask(this.flush)
+    return new Promise((resolve) => this.unsent.push({ call, resolve }))
+  }
+
+  /** Sends a message after all earlier calls. */
+  postInOrder(message: RelayToHolder): void {
+    if (this.head === this.unsent.length) return this.post(message)
+    this.unsent.push({ message })
+    this.unsentMessages++
+    this.flush()
+  }
+
+  private readonly flush = (): void => {
+    for (let next = this.unsent[this.head]; next !== undefined; next = this.unsent[this.head]) {
+      if ('message' in next) {
+        this.head++
+        this.unsentMessages--
+        this.post(next.message)
+      } else if (this.hasRoom) this.sendBatch()
+      else break
+    }
+    if (2 * this.head < this.unsent.length) return
+    this.unsent = this.unsent.slice(this.head)
+    this.head = 0
+  }
+
+  private get hasRoom(): boolean {
+    return this.batches < (this.unsentMessages > 0 ? batchesMax : 1)
+  }
+
+  private sendBatch(): void {
+    const { batch, unsent } = this
+    batch.shrink(2 * batchBytesMax)
+    for (let count = 0; count < limits.turnMessagesMax && batch.length < batchBytesMax; count++) {
+      const next = unsent[this.head]
+      if (next === undefined || 'message' in next) break
+      this.head++
+      this.sent.set(++this.lastSent, next)
+      writeCall(batch, next.call)
+    }
+    this.batches++
+    this.post({ type: 'relay-calls', bytes: viewOf(batch.bytes, 0, batch.length) })
+  }
+
+  receive(results: Uint8Array): void {
+    const reader = new Reader(results)
+    this.replies++
+    this.batches -= reader.u8()
+    while (reader.rest > 0) {
+      const number = reader.varint()
+      const result = readResult(reader)
+      const open = this.sent.get(number)
+      if (open === undefined) continue
+      this.sent.delete(number)
+      this.noteLease(open.call, result)
+      open.resolve(result)
+    }
+    this.flush()
+  }
+
+  /** Records a lease synchronously, because the next message may report that it has ended. */
+  private noteLease(call: CacheCall, result: CallResult): void {
+    if (result.type === 'found' && result.lease !== undefined) this.leases.taken(result.lease)
+    if (result.type === 'yes' && call.type === 'store' && call.releases) this.leases.released(call.lease)
+  }
+
+  /** Declines the calls that have not been sent, and all later ones, because the holder is shutting down. */
+  hold(): void {
+    this.isHeld = true
+    const unsent = this.unsent.slice(this.head)
+    this.unsent = []
+    this.head = 0
+    this.unsentMessages = 0
+    for (const next of unsent) {
+      if ('message' in next) this.post(next.message)
+      else next.resolve(declined)
+    }
+  }
+
+  /** Call this once the channel has closed. */
+  close(): void {
+    this.hold()
+    for (const { resolve } of this.sent.values()) resolve(declined)
+    this.sent.clear()
+  }
+}
+
+/** Runs one call. The entry of a result is valid until the next call. The promise never rejects. */
+export type RunCall = (call: CacheCall) => CallResult | Promise<CallResult>
+
+interface ServerPorts {
+  readonly run: RunCall
+  /** Sends results after all table changes so far. It must copy the bytes before it returns. */
+  readonly post: (results: Uint8Array) => void
+  /** Called for each lease that the client has been told of. */
+  readonly leased: (lease: Lease) => void
+}
+
+const results = new Writer()
+
+/** The holder's side. The calls of a batch start in order, and none waits for another. */
+export class CallServer {
+  private lastReceived = 0
+  private late: (readonly [number, CallResult])[] = []
+
+  constructor(private readonly ports: ServerPorts) {}
+
+  /** Throws `Malformed` if the bytes are not a batch. */
+  receive(batch: Uint8Array): void {
+    const { run, post, leased } = this.ports
+    const leases: Lease[] = []
+    results.shrink(2 * resultBytesMax)
+    results.u8(1)
+    for (const reader = new Reader(batch); reader.rest > 0; ) {
+      const call = readCall(reader)
+      const number = ++this.lastReceived
+      const result = call.type === 'read' && results.length >= resultBytesMax ? declined : run(call)
+      if (result instanceof Promise) void result.then((late) => this.respondLater(number, late))
+      else {
+        results.varint(number)
+        writeResult(results, result)
+        if (result.type === 'found' && result.lease !== undefined) leases.push(result.lease)
+      }
+    }
+    post(viewOf(results.bytes, 0, results.length))
+    // The client must know a lease before it learns that the lease has ended.
+    for (const lease of leases) leased(lease)
+  }
+
+  private respondLater(number: number, result: CallResult): void {
+    if (this.late.push([number, result]) === 1) queueMicrotask(() => this.postLate())
+  }
+
+  private postLate(): void {
+    results.reset()
+    results.u8(0)
+    for (const [number, result] of this.late.splice(0)) {
+      results.varint(number)
+      writeResult(results, result)
+    }
+    this.ports.post(viewOf(results.bytes, 0, results.length))
+  }
+}

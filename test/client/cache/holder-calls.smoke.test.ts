@@ -1,0 +1,150 @@
+// Tests the cache calls that the holder runs for a client without shared memory.
+
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { limits } from '../../../dist/base/limits.js'
+import { ChangeDeadline } from '../../../dist/client/cache/changes/change-deadline.js'
+import { attachRelayed } from '../../runtime/relay/attach-relayed.js'
+import { folderOfFile } from '../../support/end-of-file.js'
+import { openSmall } from '../helpers.js'
+
+const keysOf = (count: number) => Array.from({ length: count }, (_, at) => `key ${at}`)
+
+async function open(options = {}, clusterOptions = {}) {
+  const cluster = await openSmall({ threads: 0, nodes: 1, timeout: 60_000, ...clusterOptions })
+  const { client, port } = await attachRelayed(cluster)
+  const cache = client.cache('pages', options)
+  await cache.set('warm', 0)
+  await expect.poll(() => cache.getOrSet('warm', () => 1)).toBe(0)
+  const post = vi.spyOn(port, 'postMessage')
+  /** Returns the messages that the calls have sent, apart from counters and renewals. */
+  const sentBy = async (calls: () => Promise<unknown>) => {
+    post.mockClear()
+    await calls()
+    const isBackground = ({ type, ask }) => type === 'relay-counters' || ask?.type === 'renew'
+    return post.mock.calls.flatMap(([message]) => (isBackground(message) ? [] : message.type))
+  }
+  return { cluster, client, port, cache, sentBy }
+}
+
+const trips = (count: number) => Array.from({ length: count }, () => 'relay-calls')
+
+test('a hit, a set and a delete take one round trip, a miss or a failure two, and a batch a few', async () => {
+  const { cache, sentBy } = await open()
+  expect(await sentBy(() => cache.getOrSet('a', () => 1))).toEqual(trips(2))
+  expect(await sentBy(() => cache.getOrSet('a', () => 2))).toEqual(trips(1))
+  expect(await sentBy(() => Promise.all([cache.set('b', 1), cache.delete('a')]))).toEqual(trips(1))
+  // A large batch lets the event loop turn a few times.
+  expect((await sentBy(() => cache.getOrSetMany(keysOf(100), (keys) => keys))).length).toBeLessThan(20)
+  const fail = () => cache.getOrSet('c', () => Promise.reject(new Error('down')))
+  expect(await sentBy(() => expect(fail()).rejects.toThrow('down'))).toEqual(trips(2))
+  expect(await cache.getMany(['a', 'b', 'key 99'])).toEqual([undefined, 1, 'key 99'])
+})
+
+test('a stored failure is shared until its key is deleted', async () => {
+  const { cluster, cache } = await open({ retryAfter: 600_000 })
+  await expect(cache.getOrSet('a', () => Promise.reject(new Error('down')))).rejects.toThrow('down')
+  for (const each of [cache, cluster.cache('pages')])
+    await expect(each.getOrSet('a', () => 1)).rejects.toThrow('down')
+  await cache.delete('a')
+  expect(await cache.getOrSet('a', () => 2)).toBe(2)
+})
+
+test('a stale hit takes the lease for its refresh, and passes the old value to the loader', async () => {
+  const { cluster, cache, sentBy } = await open({ stale: 600_000 })
+  await cache.set('a', 1, { tags: ['tag'] })
+  await cache.invalidate('tag')
+  const refresh = async () => {
+    expect(await cache.getOrSet('a', ({ previous }) => previous + 1)).toBe(1)
+    await expect.poll(() => cluster.cache('pages').peek('a')).toMatchObject({ value: 2, state: 'fresh' })
+  }
+  expect(await sentBy(refresh)).toEqual(trips(2))
+})
+
+test('a memoized result for a class instance needs no request for a lease', async () => {
+  const { cache, sentBy } = await open()
+  class Query {
+    constructor(readonly id: number) {}
+    toJSON() {
+      return this.id
+    }
+  }
+  const find = cache.cached(({ id }: Query) => id, { name: 'find' })
+  await find(new Query(1))
+  expect(new Set(await sentBy(() => find(new Query(2))))).toEqual(new Set(['relay-calls']))
+})
+
+test('a cache with a tier writes to the front, and no node receives a request', async () => {
+  const stored = new Map()
+  const tier = {
+    get: async (key) => stored.get(key),
+    set: async (key, value) => void stored.set(key, { value }),
+    delete: async (key) => void stored.delete(key),
+  }
+  const { cluster, cache, sentBy } = await open({ tier })
+  const calls = () => Promise.all([cache.getOrSet('a', () => 1), cache.set('b', 2), cache.delete('warm')])
+  expect(await sentBy(calls)).not.toContain('relay-frames')
+  const peek = (key: string) => cluster.cache('pages').peek(key)?.value
+  await expect.poll(() => ['a', 'b', 'warm'].map(peek)).toEqual([1, 2, undefined])
+  expect([...stored.keys()].sort()).toEqual(['a', 'b'])
+})
+
+test('a delete by another thread keeps a load from being stored, and a lease that no load claims is released', async () => {
+  const { cluster, cache } = await open()
+  const own = cluster.cache('pages')
+  expect(await cache.getOrSet('a', () => own.delete('a').then(() => 'old'))).toBe('old')
+  expect(await own.get('a')).toBeUndefined()
+
+  const controller = new AbortController()
+  const aborted = cache.getOrSet('b', () => 'never', { signal: controller.signal })
+  controller.abort()
+  await expect(aborted).rejects.toMatchObject({ code: 'aborted' })
+  await cache.get('b')
+  const { tables, keys } = own.context
+  await expect.poll(() => tables.leases.takeIfFree(keys.identify('b').leaseKey, 1, 1)).toBeDefined()
+})
+
+test("a burst in a kept cache takes only a part of the holder's window, and does not outlive a later invalidation", async () => {
+  const { cluster, cache, sentBy } = await open({ keep: 'restart' }, { dir: folderOfFile('holder-calls-') })
+  expect(await sentBy(() => cache.set('a', 1))).toEqual(trips(1))
+  onTestFinished(() => vi.restoreAllMocks())
+  const { requests } = cluster.core.current
+  let most = 0
+  const sendWrite = requests.sendWrite.bind(requests)
+  vi.spyOn(requests, 'sendWrite').mockImplementation((...write) => {
+    most = Math.max(most, requests.inFlight + 1)
+    return sendWrite(...write)
+  })
+  const keys = keysOf(300)
+  await Promise.all(keys.map((key) => cache.set(key, key)))
+  expect([await cache.getMany(keys), most]).toEqual([keys, limits.relayedRequestsMax])
+  await Promise.all([
+    ...keys.map((key) => cache.set(key, 1, { tags: ['tag'] })),
+    cache.invalidate('tag', 'gone'),
+  ])
+  expect((await cache.getMany(keys)).filter(Boolean)).toEqual([])
+})
+
+test('a change that the holder receives after its deadline has no effect', async () => {
+  const { cluster, port, cache } = await open()
+  const { changes } = cache.context
+  vi.spyOn(changes, 'deadline').mockReturnValue(new ChangeDeadline({ timeoutMs: 1, isTimeoutElastic: false }))
+  const held: unknown[] = []
+  const post = vi
+    .mocked(port.postMessage)
+    .mockImplementation((message) => held.push(structuredClone(message)))
+  await expect(cache.set('warm', 'late')).rejects.toMatchObject({ code: 'deadline' })
+  await cluster.cache('pages').set('warm', 'newer')
+  post.mockRestore()
+  for (const message of held) port.postMessage(message)
+  expect(await cache.get('warm')).toBe('newer')
+})
+
+test('a client whose calls are malformed loses only its own connection', async () => {
+  const { cluster, port } = await open()
+  port.postMessage({
+    type: 'relay-calls',
+    bytes: Buffer.from([2, 0, 1, 97, 1, 97, 1, 0, ...Buffer.alloc(16, 0x7f)]),
+  })
+  await new Promise((resolve) => port.once('close', resolve))
+  expect(await (await attachRelayed(cluster)).client.cache('pages').get('warm')).toBe(0)
+})

@@ -1,0 +1,117 @@
+// Tests how a socket client's cache calls are batched, ordered and encoded.
+
+import { expect, test } from 'vitest'
+import { limits } from '../../../dist/base/limits.js'
+import { declined, noBytes } from '../../../dist/runtime/relay/call-codec.js'
+import { CallServer, RelayedCalls } from '../../../dist/runtime/relay/relayed-calls.js'
+import { RelayedLeases } from '../../../dist/runtime/relay/relayed-leases.js'
+
+const lease = { at: 1_230, turn: 7, isOwn: true }
+const read = (text: string) => ({ type: 'read', cache: 'pages', text, isOutcome: false, terms: undefined })
+
+/** Connects both sides. `deliver` hands the holder the oldest message that the client has posted. */
+function connect(run = () => ({ type: 'no' })) {
+  const [posted, seen, released] = [[], [], []]
+  const leases = new RelayedLeases(
+    async () => undefined,
+    (each) => released.push(each),
+  )
+  const client = new RelayedCalls(leases, (message) =>
+    posted.push({ ...message, bytes: message.bytes && Buffer.from(message.bytes) }),
+  )
+  const server = new CallServer({
+    run: (call) => seen.push(call) && run(call),
+    post: (bytes) => client.receive(Buffer.from(bytes)),
+    leased() {},
+  })
+  const deliver = async () => {
+    await Promise.resolve()
+    const { type, bytes } = posted.shift()
+    if (type === 'relay-calls') server.receive(bytes)
+    else seen.push({ type })
+  }
+  return { client, leases, posted, seen, released, deliver }
+}
+
+test('every kind of call and result arrives unchanged', async () => {
+  const [text, entry] = ['k\0\xe9y', Buffer.from('entry')]
+  const terms = { key: { low: 2 ** 32 - 1, high: 5 }, msMax: 1.5, stallMs: 2, refreshStallMs: 3, wall: 4e12 }
+  const deadline = { endsAt: 9.25, timeoutMs: 5_000, isElastic: true }
+  const calls = [
+    { ...read(text), terms },
+    { ...read(text), isOutcome: true },
+    { type: 'store', cache: 'a', text, entry, lease, isOutcome: false, releases: true, removesOutcome: true },
+    { type: 'change', cache: 'b', text, entry, deadline, renumbers: true, isRare: false },
+    { type: 'change', cache: 'b', text, entry: noBytes, deadline, renumbers: false, isRare: true },
+  ]
+  const results = [
+    { type: 'found', entry, lease },
+    declined,
+    { type: 'yes' },
+    { type: 'failed', failure: entry },
+    { type: 'no' },
+  ]
+  const { client, leases, seen, released, deliver } = connect(() => results[seen.length - 1])
+  const sent = Promise.all(calls.map((call) => client.send(call)))
+  await deliver()
+  expect([seen, await sent]).toEqual([calls, results])
+  // The store has released the lease that the read took.
+  leases.release(lease)
+  expect(released).toEqual([])
+})
+
+test('a burst leaves one batch at a time, and an invalidation keeps its place in it', async () => {
+  const { client, posted, seen, deliver } = connect()
+  const count = 3 * limits.turnMessagesMax
+  for (let at = 0; at < count; at++) void client.send(read(`${at}`))
+  await Promise.resolve()
+  expect(posted).toHaveLength(1)
+  client.postInOrder({ type: 'relay-invalidate' })
+  void client.send(read('last'))
+  while (client.isAwaiting) await deliver()
+  expect(seen.slice(count - 1).map(({ text, type }) => text ?? type)).toEqual([
+    `${count - 1}`,
+    'relay-invalidate',
+    'last',
+  ])
+})
+
+test('a call that waits in the holder delays no later one', async () => {
+  let finish = (_result: object) => {}
+  const slow = new Promise((resolve) => {
+    finish = resolve
+  })
+  const { client, deliver } = connect(({ text }) => (text === 'slow' ? slow : { type: 'no' }))
+  const first = client.send(read('slow'))
+  await deliver()
+  const second = client.send(read('quick'))
+  await deliver()
+  expect(await second).toEqual({ type: 'no' })
+  finish({ type: 'yes' })
+  expect(await first).toEqual({ type: 'yes' })
+})
+
+test('the holder declines the reads of a batch once its results are large', async () => {
+  const { client, deliver } = connect(() => ({
+    type: 'found',
+    entry: Buffer.alloc(600_000),
+    lease: undefined,
+  }))
+  const sent = Promise.all(['a', 'b', 'c'].map((text) => client.send(read(text))))
+  await deliver()
+  expect((await sent).map(({ type }) => type)).toEqual(['found', 'found', 'declined'])
+})
+
+test('when the holder shuts down, sent calls are answered and the others declined', async () => {
+  const { client, deliver } = connect()
+  const first = client.send(read('sent'))
+  await Promise.resolve()
+  const second = client.send(read('waiting'))
+  client.hold()
+  await deliver()
+  expect(await Promise.all([first, second, client.send(read('later'))])).toEqual([
+    { type: 'no' },
+    declined,
+    declined,
+  ])
+})
