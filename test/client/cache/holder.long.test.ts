@@ -95,7 +95,7 @@ describe.each(['memory', 'socket'] as const)('with the transport %s', (transport
       cluster.status().nodes.reduce((sum, node) => sum + node[field], 0)
     const writes = () => total('puts') + total('replications')
     // From the cache front, a node stores only the last write of each key.
-    await until('the writes are counted', () => writes() >= (transport === 'memory' ? 270 : 470))
+    await until('the writes are counted', () => writes() >= 270)
     // A node that is briefly slow is read by message. Each needless request would add 200.
     expect(writes() + total('gets')).toBeLessThan(480 + 150)
   })

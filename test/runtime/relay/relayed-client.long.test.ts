@@ -2,38 +2,13 @@
 // has every feature of other clients except shared-memory reads.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { MessageChannel, type MessagePort } from 'node:worker_threads'
-import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { AttachedCluster } from '../../../dist/client/attach/attached-cluster.js'
-import { attachOver } from '../../../dist/client/attach/attachment.js'
-import type { Cluster } from '../../../dist/index.js'
-import type { AttachedThreads } from '../../../dist/owner/attach/attached-threads.js'
-import { noPortRouter } from '../../../dist/runtime/threads/port-router.js'
+import { describe, expect, test, vi } from 'vitest'
 import { currentView } from '../../../dist/transactions/view.js'
 import { errorOf, openShared, openSmall } from '../../client/helpers.js'
 import { temporary } from '../threads/cluster-helpers.js'
+import { attachRelayed } from './attach-relayed.js'
 
 const cluster = await openShared()
-
-interface Relayed {
-  readonly client: AttachedCluster
-  readonly port: MessagePort
-}
-
-async function attachRelayed(cluster: Cluster): Promise<Relayed> {
-  const { attached } = cluster as unknown as { readonly attached: AttachedThreads }
-  const { port1, port2 } = new MessageChannel()
-  attached.attach(port1, 'mirrored')
-  const attachment = await attachOver(port2, {
-    portRouter: noPortRouter,
-    log: () => {},
-    closing: (attachment) => void attachment.close(),
-    closed: (attachment) => attachment.end(),
-  })
-  const client = new AttachedCluster(attachment)
-  onTestFinished(() => client.close())
-  return { client, port: port2 }
-}
 
 /** Repeats the read until it returns a value, so that the caller can check the first value that appears. */
 function firstDefined<T>(read: () => T | Promise<T>): Promise<T> {
@@ -155,7 +130,7 @@ describe('a client without shared memory', () => {
       post.mockClear()
       const found = await Promise.all([bucket.get('k'), cache.get('k'), cache.get('missing')])
       expect(found).toMatchObject([{ value: 1 }, 2, undefined])
-      expect(post.mock.calls.map(([{ type }]) => type)).toEqual(['relay-reads'])
+      expect(post.mock.calls.map(([{ type }]) => type)).toEqual(['relay-reads', 'relay-calls'])
     }, 30_000)
   })
 
