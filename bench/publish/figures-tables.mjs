@@ -17,6 +17,9 @@ const labels = {
 const number = (value) => (value === undefined ? '' : Number(value.toPrecision(3)).toLocaleString('en'))
 const versus = (own, other, key) => (own === other ? '' : ratioText(ratio(own, other, key)))
 
+/** This ratio need not be the quotient of the medians beside it, so its title says what it is. */
+const roundsRatio = 'Median ratio of the rounds'
+
 function markdown(titles, rows) {
   const line = (cells) => `| ${cells.join(' | ')} |`
   return [line(titles), `|${'---|'.repeat(titles.length)}`, ...rows.map(line)].join('\n')
@@ -31,26 +34,13 @@ export const renderers = {
   socket: (results) => ({ socket: socketTable(results) }),
   sustained: (results) =>
     Object.fromEntries(results.rows.map(({ table }) => [table, sustainedTable(results, table)])),
-  serial: (results) => ({
-    serial: markdown(
-      ['Write', 'Store', 'New, median µs', 'New, CPU', 'Warm, median µs', 'Warm, CPU'],
-      results.map(({ write, store, ...costs }) => [write, store, ...Object.values(costs).map(number)]),
-    ),
-  }),
+  serial: (results) => ({ serial: serialTable(results) }),
   exact: (results) => ({ exact: exactTable(results) }),
   jobs: (results) => ({ jobs: jobsTable(results) }),
   server: (results) => ({ server: serverTable(results) }),
   cache: ({ single, results }) => ({
     hits: hitsTable(single),
     ...(results.length > 0 && { loads: loadsTable(results) }),
-  }),
-  copies: ({ ratios }) => ({
-    replicas: markdown(
-      ['Replicas', 'Entries that fit', 'Hit rate'],
-      ratios
-        .slice(0, 2)
-        .map((one, at) => [at + 1, number(one['entries held']), `${one['hits %'].toFixed(1)}%`]),
-    ),
   }),
 }
 
@@ -68,7 +58,7 @@ function readsTable(results) {
   const baselineOf = ({ pass }) => all.find((one) => one.pass === pass && one.peer === 'ringspun r=2')
   const isRepeated = (one) => one !== all.find(({ peer }) => peer === one.peer)
   return markdown(
-    ['Store', 'Replicas', 'Gets/s', 'CPU', 'Ratio'],
+    ['Store', 'Replicas', 'Gets/s', 'CPU', roundsRatio],
     all
       .filter((one) => !isRepeated(one) || one === baselineOf(one))
       .map((one) => [
@@ -113,8 +103,7 @@ function cacheAsideTable({ rows, breakEven }) {
       (redis[at]['median µs'] / own['median µs']).toFixed(1),
     ]),
   )
-  if (breakEven.every((one) => one['break-even'] === '0%'))
-    return `${table}\n\nringspun takes less CPU time at each of these hit ratios.`
+  if (breakEven.every((one) => one['break-even'] === '0%')) return table
   const ratios = breakEven.map((one) => `${one['break-even']} for a ${one.value}`).join(', and ')
   return `${table}\n\nBy interpolation, the CPU times are equal at a hit ratio of ${ratios}.`
 }
@@ -140,7 +129,17 @@ function sustainedTable({ seconds, rows }, name) {
   return `Each row is one round of ${seconds} seconds with random keys, after a warm-up. The time includes ringspun's final flush.\n\n${table}`
 }
 
-const againstRedis = ['Operation', 'ringspun/s', 'CPU', 'Redis/s', 'CPU', 'Ratio']
+/** Omits the cache rows, whose rounds end before the nodes have spent all their CPU time on them. */
+function serialTable(results) {
+  return markdown(
+    ['Store', 'New, median µs', 'New, CPU', 'Warm, median µs', 'Warm, CPU'],
+    results
+      .filter(({ write }) => write === 'durable put')
+      .map(({ write: _write, store, ...costs }) => [store, ...Object.values(costs).map(number)]),
+  )
+}
+
+const againstRedis = ['Operation', 'ringspun/s', 'CPU', 'Redis/s', 'CPU', roundsRatio]
 
 function exactTable(results) {
   return markdown(

@@ -9,6 +9,7 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
+import { withBlock, withTable } from './figures-page.mjs'
 import { renderers } from './figures-tables.mjs'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
@@ -20,7 +21,6 @@ function benchmarks(traces) {
   const withTraces = traces === undefined ? [] : ['--traces', traces]
   return {
     peers: ['--only', 'get', '--depths', '64', '--bytes', '100', '--seconds', '1.2'],
-    documents: [],
     prefix: [],
     'cache-aside': ['--only', 'memory', '--seconds', '6'],
     socket: [],
@@ -28,7 +28,6 @@ function benchmarks(traces) {
     serial: [],
     server: ['--requests', '200000'],
     cache: ['--requests', '30000', '--threads', '1,4', ...withTraces],
-    copies: ['--requests', '50000'],
     exact: [],
     jobs: [],
   }
@@ -50,25 +49,18 @@ export async function run({ options }) {
       throw new Error(`--measure takes ${Object.keys({ ...all, ...parts }).join(', ')}; got ${part}`)
     execFileSync(process.execPath, [`${root}/bench/main.mjs`, name, ...args], { stdio: 'inherit' })
     const { machine, results } = JSON.parse(readFileSync(`${root}/bench/results/${name}.json`, 'utf8'))
-    const source = `Measured with ringspun ${version} on Node.js ${machine.node.slice(1)}.`
-    for (const [section, table] of Object.entries(renderers[name](results)))
-      sections[section] = `${table}\n\n${source}`
-    if (options.measure === undefined) sections.setup = describeSetup(machine)
-    rewritePage(sections)
+    const versions = `ringspun ${version} on Node.js ${machine.node.slice(1)}`
+    let text = readFileSync(page, 'utf8')
+    for (const [section, table] of Object.entries(renderers[name](results))) {
+      sections[section] = table
+      text = withTable(text, section, table, versions)
+    }
+    if (options.measure === undefined) text = withBlock(text, 'setup', describeSetup(machine))
+    writeFileSync(page, text)
   }
   for (const [name, text] of Object.entries(sections)) console.log(`\n${name}:\n\n${text}`)
   console.log('\nrewrote docs/reference/performance.md: check its text and the README against the new tables')
   return sections
-}
-
-function rewritePage(sections) {
-  let text = readFileSync(page, 'utf8')
-  for (const [name, content] of Object.entries(sections)) {
-    const section = new RegExp(`(?<=<!-- ${name} -->\\n)[^]*?(?=<!-- /${name} -->)`)
-    if (!section.test(text)) throw new Error(`the page has no section ${name}`)
-    text = text.replace(section, () => `${content}\n`)
-  }
-  writeFileSync(page, text)
 }
 
 function describeSetup({ cpu, cores }) {

@@ -1,0 +1,19 @@
+// The performance page must name the version that measured each table, also after a partial run.
+
+import { expect, it } from 'vitest'
+import { withTable } from '../../bench/publish/figures-page.mjs'
+
+const pageOf = (reads: string, writes: string, versions: string) =>
+  `## Reads\n<!-- reads -->\n${reads}\n<!-- /reads -->\n## Writes\n<!-- writes -->\n${writes}\n<!-- /writes -->\n` +
+  `## Method\n<!-- versions -->\n${versions}\n<!-- /versions -->\n`
+
+it('a table that is measured again moves to the new version, and the others keep theirs', () => {
+  const partial = withTable(pageOf('a', 'b', '- 0.7.0: Reads; Writes'), 'writes', '$& c', '0.8.0')
+  expect(partial).toBe(pageOf('a', '$& c', '- 0.8.0: Writes\n- 0.7.0: Reads'))
+  expect(withTable(partial, 'writes', '$& c', '0.8.0')).toBe(partial)
+  expect(withTable(partial, 'reads', 'd', '0.8.0')).toBe(pageOf('d', '$& c', '- 0.8.0: Writes; Reads'))
+})
+
+it('a table without a place on the page is refused', () => {
+  expect(() => withTable(pageOf('a', 'b', ''), 'jobs', 'c', '0.8.0')).toThrow('no section jobs')
+})
