@@ -18,7 +18,7 @@ export const limits = {
    * exceed the limit.
    */
   siblingsMax: 100,
-  /** The keys per node for which watchers are notified when one of several siblings expires. */
+  /** Maximum number of keys per node for which watchers are notified when one of several siblings expires. */
   siblingExpiriesMax: 65_536,
   /** Maximum size of an encoded context. */
   contextBytesMax: 4 * KiB,
@@ -47,7 +47,7 @@ export const limits = {
   invalidationSegmentBytes: 2048,
   /** Segments per thread and cache. A host that falls further behind empties its copy of the cache. */
   invalidationSegmentsMax: 64,
-  /** Maximum bytes of published messages on their way to the home. Further messages stay on this host. */
+  /** Maximum size of the published messages on their way to the home. Further messages stay on this host. */
   unsentMessageBytesMax: 32 * MiB,
   /** Maximum number of threads attached to a cluster at the same time. */
   clientsMax: 128,
@@ -156,16 +156,15 @@ export const limits = {
    * with other threads nor cached.
    */
   loadsMax: 262_144,
-  /**
-   * Number of logs for the cache writes that nodes have yet to store. Further writes wait for room.
-   */
+  /** Number of logs for the cache writes that nodes have yet to store. Further writes wait for room. */
   frontLogs: 64,
-  /** Number of further logs for the deletes that remove old values while a node is stuck. */
+  /** Number of further logs, for the deletes that remove old cache values while a node hangs. */
   frontReserveLogs: 32,
-  /** Maximum size of such a log, and thus of a cache entry that is written without a message. */
+  /** Maximum size of one log of cache writes, and thus of an entry that is written without a node's help. */
   frontLogBytesMax: MiB / 4,
   /**
-   * Maximum number of a socket client's cache changes in the holder's send window. It sends others itself.
+   * Maximum number of requests that the holder sends to the nodes at once for one socket client's cache
+   * changes. The client sends others itself.
    */
   relayedRequestsMax: 32,
   /** Maximum size of the cache changes that wait in the holder for one socket client. */

@@ -238,6 +238,8 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
     ['The default is #', memory],
     ['no less than #', memoryDefault(3, undefined, 0)],
     ['another # per node', overhead],
+    ['take up to # per cluster', limits.frontLogs * limits.frontLogBytesMax],
+    ['may take another #', limits.frontReserveLogs * limits.frontLogBytesMax],
   ],
   'docs/reference/options.md': [
     ['number of nodes, from 1 to #', limits.nodesMax],
