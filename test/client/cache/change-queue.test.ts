@@ -30,7 +30,7 @@ function open() {
   return { queue, applied, call, next }
 }
 
-test('of the changes that wait, only the last delete and the last set after it are applied', async () => {
+test('of the changes that wait, only the last delete and the last set are applied, in call order', async () => {
   const { applied, call, next } = open()
   const names = ['set 1', 'set 2', 'delete 3', 'delete 4', 'set 5', 'set 6']
   const calls = names.map((name) => call(name))
@@ -40,6 +40,26 @@ test('of the changes that wait, only the last delete and the last set after it a
   const results = await Promise.all(calls)
   expect(applied.slice(2)).toEqual(['delete 4', 'set 6'])
   expect([results[2], results[3]]).toEqual([true, false])
+})
+
+test('a delete supersedes no set, which a tier without delete must still receive', async () => {
+  const { applied, call, next } = open()
+  const calls = ['set 1', 'delete 2', 'set 3', 'delete 4'].map((name) => call(name))
+  for (let step = 0; step < 3; step++) (await next()).resolve(false)
+  const results = await Promise.all(calls)
+  expect([applied, results[1], results[3]]).toEqual([['set 1', 'set 3', 'delete 4'], true, true])
+})
+
+test('a change that has waited behind a long but successful one gets its whole timeout', async () => {
+  const { call, next } = open()
+  const [first, second] = [elastic(50), elastic(50)]
+  const calls = [call('set 1', 'key', first), call('set 2', 'key', second)]
+  await first.request(async () => block(400))
+  ;(await next()).resolve()
+  const running = await next()
+  expect(await second.request(async (timeout) => timeout)).toBeUndefined()
+  running.resolve()
+  await Promise.all(calls)
 })
 
 test('a change that fails does not fail the next one, but fails the calls that it has superseded', async () => {
@@ -83,7 +103,7 @@ test('a set learns only of the invalidations that its thread has called after it
 test('a request gets what the earlier steps have left of the timeout', async () => {
   const timeoutOf = (deadline: ChangeDeadline) => deadline.request(async (timeout) => timeout)
   const [lateFixed, lateElastic] = [fixed(60_000), elastic(60_000)]
-  lateElastic.noteDelay()
+  lateElastic.follow(fixed(), false)
   block(300)
   expect(await timeoutOf(lateFixed)).toBeLessThanOrEqual(59_700)
   expect(await timeoutOf(lateElastic)).toBeLessThanOrEqual(59_700)
@@ -91,14 +111,14 @@ test('a request gets what the earlier steps have left of the timeout', async () 
   expect(await timeoutOf(lateElastic)).toBeUndefined()
 })
 
-test('only the default timeout excuses a pause of the thread, or a queue that moves', async () => {
+test('a pause of the thread is excused, and with the default timeout so is a queue that moves', async () => {
   const afterPause = (deadline: ChangeDeadline) => {
-    const waited = deadline.wait(new Promise((resolve) => setTimeout(resolve, 1_101, 'done')), 'the store')
+    const waited = deadline.wait(new Promise((resolve) => setTimeout(resolve, 1_401, 'done')), 'the store')
     return waited.catch(({ code }) => code)
   }
   const paused = [afterPause(fixed(1_100)), afterPause(elastic(1_100))]
-  block(1_200)
-  expect(await Promise.all(paused)).toEqual(['deadline', 'done'])
+  block(1_400)
+  expect(await Promise.all(paused)).toEqual(['done', 'done'])
 
   let steps = 0
   const progress = () => Math.min(20, ++steps)

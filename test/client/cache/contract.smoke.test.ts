@@ -1,6 +1,7 @@
 // Tests the rows of "Cache calls" in docs/reference/guarantees.md, and the reasons for which an entry may
 // leave.
 
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { setTimeout as pause } from 'node:timers/promises'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Cluster } from '../../../dist/index.js'
@@ -97,6 +98,31 @@ test('changes keep their order in a tier whose calls take different times', asyn
   await Promise.all([cache.delete('c'), cache.set('c', 'old'), cache.set('c', 'new')])
   expect(await cache.getMany(['a', 'b', 'c'])).toEqual([undefined, undefined, 'new'])
   expect([...stored]).toEqual([['c', 'new']])
+})
+
+test('a tier may take longer than the timeout, and may itself change the key that it is storing', async () => {
+  const { cluster } = await openOne({ timeout: 50 })
+  const request = new AsyncLocalStorage<string>()
+  const written: unknown[] = []
+  const set = async (key: string, value: { text: string }) => {
+    await (key === 'hooked' ? cache.delete(key) : pause(100))
+    written.push([value.text, request.getStore()])
+  }
+  const cache = cluster.cache('pages', { tier: { get: async () => undefined, set } })
+  const reused = { text: 'second' }
+  const calls = [
+    request.run('a', () => cache.set('key', { text: 'first' })),
+    request.run('b', () => cache.set('key', reused)),
+  ]
+  reused.text = 'changed'
+  await Promise.all(calls)
+  request.disable()
+  expect(written).toEqual([
+    ['first', 'a'],
+    ['second', 'b'],
+  ])
+  await cache.set('hooked', { text: 'third' })
+  expect(await cache.getMany(['key', 'hooked'])).toEqual([{ text: 'second' }, undefined])
 })
 
 test('a change behind a load that cannot finish its write ends at its timeout', async () => {

@@ -1,6 +1,7 @@
 // The deadline of one `set`, `delete`, `invalidate` or `clear`, which all of its steps share. As for the
-// requests of a bucket (requests/window/deadline.ts), a `timeout` that the application has passed is fixed.
-// The default timeout is elastic: it excuses one pause of this thread, and the time in a queue that moves.
+// requests of a bucket (requests/window/deadline.ts), the default timeout is elastic: it moves while the
+// change waits in a queue that moves. No timeout counts the time of a tier, or the longest pause of this
+// thread during a wait.
 //
 // Invariant: no wait ends later than the deadline, except that a fence may take `fenceMsMax` more.
 
@@ -33,12 +34,19 @@ export class ChangeDeadline {
   readonly timeoutMs: Millis
   readonly isElastic: boolean
   endsAt: Millis
+  /** True if the change has ended without its node. */
+  hasGivenUp = false
   /** No progress moves the deadline beyond this time. */
-  private readonly latestEnd: Millis
+  private latestEnd: Millis
+  /** The longest pause, and when it ended. */
   private excusedMs: Millis = 0
+  private excusedAt: Millis = 0
   private isDelayed = false
 
-  constructor({ timeoutMs, isTimeoutElastic }: Timeouts, begunAt: Millis = now()) {
+  constructor(
+    { timeoutMs, isTimeoutElastic }: Timeouts,
+    private readonly begunAt: Millis = now(),
+  ) {
     this.timeoutMs = timeoutMs
     this.isElastic = isTimeoutElastic
     this.endsAt = begunAt + timeoutMs
@@ -59,9 +67,17 @@ export class ChangeDeadline {
     this.endsAt = Math.max(this.endsAt, Math.min(this.latestEnd, time))
   }
 
-  /** Notes that the change has waited for something that has not moved, or has failed. */
-  noteDelay(): void {
-    this.isDelayed = true
+  /** Starts the timeout again, after a wait for a tier. */
+  restart(): void {
+    this.endsAt = Math.max(this.endsAt, now() + this.timeoutMs)
+    this.latestEnd = Math.max(this.latestEnd, this.endsAt)
+  }
+
+  /** Called when the key's previous change has ended. This one had no timer, so it inherits the pause. */
+  follow(previous: ChangeDeadline, isMoving: boolean): void {
+    if (previous.excusedAt > this.begunAt) this.excuse(previous.excusedMs, previous.excusedAt)
+    if (isMoving) this.noteProgress()
+    else this.isDelayed = true
   }
 
   /**
@@ -75,20 +91,21 @@ export class ChangeDeadline {
     try {
       return await send(undefined)
     } finally {
-      this.noteDelay()
+      this.isDelayed = true
       this.moveTo(now())
     }
   }
 
   /** Resolves like `work`, or fails at the deadline. `subject` names what has not responded. */
   async wait<R>(work: Promise<R>, subject: string, { progress, extraMs = 0 }: WaitOptions = {}): Promise<R> {
-    this.noteDelay()
+    this.isDelayed = true
     const boxed = work.then((result) => ({ result }))
     for (let seen = progress?.(); ; ) {
       const ms = Math.min(checkEveryMs, timeLeft(threadClock, this.endsAt + extraMs))
-      const dueAt = now() + ms
+      const startedAt = now()
       const ended = await within(boxed, { ms })
-      this.excuse(now() - dueAt)
+      // A timer that is this late may have been delayed from the start, and runs before the socket is read.
+      if (now() - startedAt > ms + lostMsMax) this.excuse(now() - startedAt)
       if (seen !== progress?.()) this.noteProgress()
       seen = progress?.()
       if (ended !== undefined) return ended.result
@@ -97,16 +114,12 @@ export class ChangeDeadline {
   }
 
   /** Only the longest pause is excused, so that the calls of a busy thread still end. */
-  private excuse(pauseMs: Millis): void {
+  private excuse(pauseMs: Millis, endedAt: Millis = now()): void {
     if (pauseMs <= this.excusedMs) return
-    this.moveTo(this.endsAt + pauseMs - this.excusedMs)
+    this.endsAt += pauseMs - this.excusedMs
+    this.latestEnd += pauseMs - this.excusedMs
     this.excusedMs = pauseMs
-  }
-
-  /** Waits for a tier. Its queue is not visible, so an elastic deadline assumes that it moves. */
-  async waitForTier(work: Promise<void>): Promise<void> {
-    await within(work, { ms: timeLeft(threadClock, this.latestEnd), late: () => this.error('the tier') })
-    this.noteProgress()
+    this.excusedAt = endedAt
   }
 
   error(subject: string): RingspunError {

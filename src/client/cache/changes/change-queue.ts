@@ -1,12 +1,15 @@
 // Keeps one thread's changes of a cache's key in call order. A change that cannot end at once occupies its
-// key, and later ones wait. Of those, only the last `delete` and the last `set` after it are applied. The
-// others share their outcome, so a hot key does not cost a round trip per call.
+// key, and later ones wait. Of those, only the last `set` and the last `delete` are applied. The others share
+// their outcome, so a hot key does not cost a round trip per call.
 //
 // Invariant: a key has at most one change in progress. Leases, tiers, retries and a change of holder
-// therefore cannot reorder its changes.
+// therefore cannot reorder its changes. Only a slow call of a tier is passed, because it may be waiting for a
+// later change.
 
+import { AsyncResource } from 'node:async_hooks'
 import { getOrInsert } from '../../../base/maps.js'
-import { now } from '../../../runtime/threads/clock.js'
+import type { Millis } from '../../../base/units.js'
+import { within } from '../../../runtime/threads/within.js'
 import type { ClusterCore } from '../../cluster/core.js'
 import type { WriteQueues } from '../../requests/write-queue.js'
 import { type ChangeDeadline, fenceMsMax } from './change-deadline.js'
@@ -14,16 +17,28 @@ import { type ChangeDeadline, fenceMsMax } from './change-deadline.js'
 /** A delete gives whether its key existed. */
 export type Applied = boolean | undefined | Promise<boolean | undefined>
 
+/** How long a call of a tier holds up the changes and invalidations that follow it. */
+export const tierTurnMsMax: Millis = 1_000
+
+/** The turn of a change in a cache with a tier. */
+export interface TierTurn {
+  /** Set by the change while it waits for the tier. */
+  isInTier: boolean
+  /** Set by the queue to the change that has passed this one. It never rejects. */
+  passedBy?: Promise<unknown>
+}
+
 export interface KeyChange {
   readonly isDelete: boolean
   readonly deadline: ChangeDeadline
+  readonly turn?: TierTurn | undefined
   apply(): Applied
 }
 
 interface Caller {
   readonly deadline: ChangeDeadline
-  /** Whether the key existed, if that follows from the change before this one, which was not applied. */
-  readonly existed: boolean | undefined
+  /** Whether the call before this one was a `set`. */
+  readonly followsSet: boolean
   readonly settle: (outcome: Promise<boolean | undefined>) => void
 }
 
@@ -31,20 +46,29 @@ interface Caller {
 interface Step {
   readonly change: KeyChange
   readonly callers: Caller[]
+  /** A tier runs in the asynchronous context of the call. */
+  readonly caller: AsyncResource
+}
+
+/** The changes of a key that is occupied. */
+interface Line {
+  /** At most a `set` and a `delete`, in call order. Both are kept, because a tier may support only one. */
+  readonly steps: Step[]
+  endsWithSet: boolean
 }
 
 export class ChangeQueue {
   /** Counts the invalidations that this thread has called while a change was in progress. */
   invalidations = 0
   /** The steps that wait behind each change in progress, by cache and key. */
-  private readonly waiting = new Map<string, Step[]>()
+  private readonly waiting = new Map<string, Line>()
   /** The count of `invalidations` at which each slot was last raised. */
   private readonly raisedAt = new Map<number, number>()
 
   /** Applies the change when its turn comes. `text` is the stored key. */
   run(cache: string, text: string, change: KeyChange): Applied {
-    const steps = this.waiting.size === 0 ? undefined : this.waiting.get(`${cache}\0${text}`)
-    if (steps !== undefined) return enqueue(steps, change)
+    const line = this.waiting.size === 0 ? undefined : this.waiting.get(`${cache}\0${text}`)
+    if (line !== undefined) return enqueue(line, change)
     const applied = change.apply()
     if (applied instanceof Promise) void this.occupy(`${cache}\0${text}`, change, applied)
     return applied
@@ -57,13 +81,15 @@ export class ChangeQueue {
 
   private async occupy(key: string, first: KeyChange, applied: Promise<unknown>): Promise<void> {
     const steps: Step[] = []
-    this.waiting.set(key, steps)
-    for (let [{ deadline }, running] = [first, applied]; ; ) {
-      const isMoving = (await running.then(yes, no)) && now() < deadline.endsAt
+    this.waiting.set(key, { steps, endsWithSet: !first.isDelete })
+    for (let [change, ended] = [first, applied.then(yes, no)]; ; ) {
+      const { turn } = change
+      const isSuccess = await (turn === undefined ? ended : untilPassable(turn, ended, steps))
       const step = steps.shift()
       if (step === undefined) break
-      deadline = step.change.deadline
-      running = start(step, isMoving)
+      ended = start(step, change.deadline, isSuccess === true).then(yes, no)
+      if (turn !== undefined && isSuccess === undefined) turn.passedBy = ended
+      change = step.change
     }
     this.waiting.delete(key)
     if (this.waiting.size === 0 && this.raisedAt.size > 0) this.raisedAt.clear()
@@ -94,34 +120,45 @@ export function changeQueueOf({ current }: ClusterCore): ChangeQueue {
 const yes = () => true
 const no = () => false
 
-/** The waiting steps are at most a delete and then a set. A tier may support only one of the two. */
-function enqueue(steps: Step[], change: KeyChange): Promise<boolean | undefined> {
-  const last = steps.at(-1)
-  const superseded = change.isDelete || last?.change.isDelete === false ? takeCallers(steps, change) : []
-  return new Promise((settle) => {
-    superseded.push({ deadline: change.deadline, existed: last && !last.change.isDelete, settle })
-    steps.push({ change, callers: superseded })
-  })
-}
-
-/** Removes the steps that the change supersedes, and returns their calls. */
-function takeCallers(steps: Step[], { isDelete }: KeyChange): Caller[] {
-  const [{ callers } = { callers: [] as Caller[] }, next] = steps.splice(isDelete ? 0 : -1)
-  for (const caller of next?.callers ?? []) callers.push(caller)
-  return callers
-}
-
-/** `isMoving` is true if the change before this step has succeeded in time. */
-function start({ change, callers }: Step, isMoving: boolean): Promise<unknown> {
-  for (const { deadline } of callers) {
-    if (isMoving) deadline.noteProgress()
-    else deadline.noteDelay()
+/** Resolves like `ended`, or to undefined if a step may pass the change. */
+async function untilPassable(
+  turn: TierTurn,
+  ended: Promise<boolean>,
+  steps: readonly Step[],
+): Promise<boolean | undefined> {
+  for (;;) {
+    const isSuccess = await within(ended, { ms: tierTurnMsMax })
+    if (isSuccess !== undefined || (turn.isInTier && steps.length > 0)) return isSuccess
   }
-  const applied = (async () => change.apply())()
-  for (const { deadline, existed, settle } of callers) {
-    const endsInTime = deadline === change.deadline || (isMoving && deadline.isElastic)
+}
+
+function enqueue(line: Line, change: KeyChange): Promise<boolean | undefined> {
+  const { steps, endsWithSet: followsSet } = line
+  const at = steps.findIndex((step) => step.change.isDelete === change.isDelete)
+  const callers = at < 0 ? [] : (steps.splice(at, 1)[0] as Step).callers
+  line.endsWithSet = !change.isDelete
+  steps.push({ change, callers, caller: new AsyncResource('ringspun:cache-change') })
+  return new Promise((settle) => callers.push({ deadline: change.deadline, followsSet, settle }))
+}
+
+/** `previous` is the deadline of the change before this step. */
+function start(
+  { change, callers, caller }: Step,
+  previous: ChangeDeadline,
+  isSuccess: boolean,
+): Promise<unknown> {
+  const hasTier = change.turn !== undefined
+  const isMoving = isSuccess && !previous.hasGivenUp
+  for (const { deadline } of callers) {
+    if (hasTier) deadline.restart()
+    else deadline.follow(previous, isMoving)
+  }
+  const applied = caller.runInAsyncScope(async () => change.apply())
+  for (const { deadline, followsSet, settle } of callers) {
+    const endsInTime = hasTier || deadline === change.deadline || (isMoving && deadline.isElastic)
     const outcome = endsInTime ? applied : deadline.wait(applied, 'the store', { extraMs: fenceMsMax })
-    settle(outcome.then((found) => existed ?? found))
+    // If deletes share one write, each follows a change of this thread, which tells whether the key existed.
+    settle(callers.length === 1 ? outcome : outcome.then(() => followsSet))
   }
   return applied
 }

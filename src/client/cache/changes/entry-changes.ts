@@ -197,6 +197,7 @@ export class EntryChanges {
   }
 
   private async discard(change: SlowChange): Promise<void> {
+    change.deadline.hasGivenUp = true
     if (!this.deleteFromReserve(change)) await this.confirm(this.entries.fence(change.key), change.deadline)
   }
 

@@ -134,6 +134,7 @@ async function fenceInstead(
 ): Promise<boolean> {
   rethrowUnlessStoreFailure(error)
   if (tables.areCopies) throw error
+  deadline.hasGivenUp = true
   await changes.confirm(entries.fenceWithOutcome(key, text), deadline)
   return true
 }

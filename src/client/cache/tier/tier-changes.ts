@@ -5,6 +5,7 @@
 // Invariant: if the tier fails, this host still removes its own copy.
 
 import type { ChangeDeadline } from '../changes/change-deadline.js'
+import type { TierTurn } from '../changes/change-queue.js'
 import { type ChangeContext, removeKey, renumbered, setKey } from '../changes/key-changes.js'
 import { revokeLoad } from '../changes/revocation.js'
 import type { CacheEntry } from '../store/entry.js'
@@ -16,42 +17,57 @@ export interface TierChange<T> {
   readonly tier: TierLink<T>
   readonly stored: StoredKey
   readonly deadline: ChangeDeadline
+  readonly turn: TierTurn
   /** Waits for the change on this host, and announces it to the others. */
   onAllHosts<R>(local: R): R | Promise<Awaited<R>>
 }
 
-/** `isVoid` tells whether this thread has invalidated the entry since the call. */
+/** `keepsNumber` is as for `setKey`. */
 export async function setWithTier<T>(
   change: TierChange<T>,
   given: CacheEntry,
   write: TierWrite<T>,
-  isVoid: () => boolean,
+  keepsNumber: () => boolean,
 ): Promise<undefined> {
-  const { context, tier, stored, deadline } = change
-  const entry = renumbered(given, await revokeLoad(context, stored, deadline))
-  if (isVoid()) return void (await removeWithTier(change))
+  const { context, tier, stored, deadline, turn } = change
+  const latest = await revokeLoad(context, stored, deadline)
+  const entry = keepsNumber() ? given : renumbered(given, latest)
   await tier.whileSetting(stored.text, async () => {
     try {
-      await deadline.waitForTier(tier.write(stored.text, write))
+      await inTier(change, () => tier.write(stored.text, write))
     } catch (error) {
-      await change.onAllHosts(removeKey(context, stored, deadline))
+      await removeCopy(change)
       throw error
     }
-    await change.onAllHosts(setKey(context, stored, entry, deadline, () => true))
+    // The change that has passed this one must not be undone.
+    await change.onAllHosts(turn.passedBy ?? setKey(context, stored, entry, deadline, () => true))
   })
   return undefined
 }
 
 /** See `removeKey` for `isRare` and the result. */
-export async function removeWithTier<T>(change: TierChange<T>, isRare = false): Promise<boolean> {
+export async function removeWithTier<T>(change: TierChange<T>, isRare: boolean): Promise<boolean> {
   const { context, tier, stored, deadline } = change
-  const removeCopy = () => change.onAllHosts(removeKey(context, stored, deadline, isRare))
   try {
     await revokeLoad(context, stored, deadline)
-    await deadline.waitForTier(tier.remove(stored.text))
+    await inTier(change, () => tier.remove(stored.text))
   } catch (error) {
-    await removeCopy()
+    await removeCopy(change, isRare)
     throw error
   }
-  return removeCopy()
+  return removeCopy(change, isRare)
+}
+
+async function inTier<T>({ turn, deadline }: TierChange<T>, call: () => Promise<void>): Promise<void> {
+  turn.isInTier = true
+  try {
+    await call()
+  } finally {
+    turn.isInTier = false
+    deadline.restart()
+  }
+}
+
+async function removeCopy<T>(change: TierChange<T>, isRare = false): Promise<boolean> {
+  return change.onAllHosts(removeKey(change.context, change.stored, change.deadline, isRare))
 }

@@ -14,6 +14,7 @@ import { within } from '../../../runtime/threads/within.js'
 import { tierFailed } from '../../cluster/diagnostics.js'
 import type { KeepOptions, Tier, TierEntry, TierSetOptions } from '../api/api.js'
 import { checkTags } from '../api/options.js'
+import { tierTurnMsMax } from '../changes/change-queue.js'
 import type { Head } from '../store/entry.js'
 import { plainTag } from '../store/key-space.js'
 
@@ -71,6 +72,8 @@ export class TierLink<T> {
   private readonly behind = new Map<string, TierWrite<T>>()
   /** The keys with a `set` in flight, and how often the tier has reported each as changed or missing. */
   private readonly setting = new Map<string, { calls: number; changes: number; misses: number }>()
+  /** Resolves when this thread's changes so far have ended, or have had their time. */
+  private earlierChanges: Promise<void> = Promise.resolve()
   private timer: NodeJS.Timeout | undefined
   private changes: TierChanges | undefined
   private unwatch: (() => void) | undefined
@@ -221,12 +224,19 @@ export class TierLink<T> {
     await this.remove(key).catch((error: unknown) => tierFailed(this.cache, 'delete', error))
   }
 
+  /** Makes later invalidations wait for a `set` or `delete`, so that the tier receives them in call order. */
+  noteChange(change: Promise<unknown>): void {
+    const ended = within(change, { ms: tierTurnMsMax }).catch(() => {})
+    this.earlierChanges = this.earlierChanges.then(() => ended).then(() => {})
+  }
+
   /** Invalidates the entries with these tags, or all entries if `tags` is undefined. */
   async invalidate(tags: readonly string[] | undefined, how: How): Promise<void> {
     if (this.tier.invalidate === undefined) {
       const reason = `the tier of the cache ${this.cache} has no invalidate method, so it would keep returning old values`
       throw new RingspunError('option-invalid', reason, { option: 'tier' })
     }
+    await this.earlierChanges
     for (const [key, write] of this.behind) {
       if (tags === undefined || write.tags.some((tag) => tags.includes(tag))) this.behind.delete(key)
     }
