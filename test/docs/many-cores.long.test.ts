@@ -7,6 +7,7 @@ import { mkdtempSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, onTestFinished, test } from 'vitest'
+import { checkClusterOptions } from '../../dist/client/arguments/options.js'
 import { fakeCores, install } from '../../scripts/upgrades/releases.mjs'
 import { folderOfFile } from '../support/end-of-file.js'
 import { withoutSlowWarnings } from '../support/slow-warnings.js'
@@ -64,5 +65,8 @@ test('every cluster of the README, the tutorial and the examples has three nodes
   ].flatMap(opensIn)
   const servers = textOf('README.md').match(/^ +npx ringspun serve.*/gm) ?? []
   expect(calls.length).toBeGreaterThan(10)
-  expect([...calls, ...servers].filter((call) => !/(nodes|threads):? 3\b/.test(call))).toEqual([])
+  expect(checkClusterOptions({ threads: 0 }).nodes).toBe(3)
+  expect([...calls, ...servers].filter((call) => !/(nodes|threads):? 3\b|threads: 0\b/.test(call))).toEqual(
+    [],
+  )
 })
