@@ -184,11 +184,11 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
     ['| `timeout` | #', cache.timeout],
     ['| `retryAfter` | #', cache.retryAfter],
     ['waits up to # ms for the value', storeWaitMsMax],
-    ['takes over # ms', tierGetMsMax],
     ['returns within # ms', closeGraceMs],
   ],
   'docs/guides/hosts.md': [
     ['stream of the last #', entriesMax],
+    ['takes over # ms', tierGetMsMax],
     ['as fresh for longer than # seconds', verifyEveryMs / 1_000],
     ['which is # seconds by default', (verifyEveryMs + 2 * tierTimeoutMsDefault) / 1_000],
     ['beyond `maxmemory` for # seconds', tombstoneWhenFullMs / 1_000],

@@ -1,4 +1,5 @@
-// Types the README's commands. The server takes free ports, and `paper` runs only one of its experiments.
+// Types the commands of the README and of Concepts. The server takes free ports, and `paper` runs only one of
+// its experiments.
 
 import { expect, test } from 'vitest'
 import { Project, privateCopy } from './project.js'
@@ -21,7 +22,7 @@ test("the README's load run survives a killed node, and removes its temporary cl
   expect(await new Project({}, privateCopy).run(command, { stderr })).toContain('PASSED')
 })
 
-test("the README's experiment writes its report, and removes its temporary clusters", async () => {
+test('an experiment from the paper writes its report, and removes its temporary clusters', async () => {
   const project = new Project({}, privateCopy)
   const output = await project.run('ringspun paper --quick --only fig-8', { stderr: /^fig-8: / })
   expect(output).toContain('ringspun-paper.html')

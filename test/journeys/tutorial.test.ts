@@ -43,9 +43,11 @@ test("without its directory, the README's program writes no file", async () => {
 })
 
 test('the tutorial works from its first step to its last', async () => {
-  expect(Object.keys(files).join(' ')).toBe('store.ts shorten.ts add.ts list.ts title.ts server.ts')
+  expect(Object.keys(files).join(' ')).toBe(
+    'store.ts shorten.ts add.ts list.ts title.ts redesign.ts server.ts script.ts',
+  )
   const project = await compiledTutorial()
-  for (const name of ['add', 'list', 'title'])
+  for (const name of ['add', 'list', 'title', 'redesign', 'script', 'script'])
     expect(linesOf(await project.run(`node dist/${name}.js`))).toEqual(promisedOutput(files[`${name}.ts`]))
   expect(await project.run('node dist/add.js')).toMatch(/^false\nfalse\nfalse\n/)
 
