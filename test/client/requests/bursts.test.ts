@@ -128,12 +128,12 @@ describe('an overload', () => {
     expect(longestWait(state.sent)).toBeLessThan(5_000 + 2 * everyMs)
   })
 
-  test('whose queue stands is shed', () => {
+  test('whose queue grows slowly is shed', () => {
     const { state, calls, serve, pass } = start()
     const first = calls(3_000, elastic)
     pass(5_000, () => {
       serve(2)
-      calls(2, elastic)
+      calls(state.now % 250 === 0 ? 3 : 2, elastic)
     })
     expect(state.shed).toContain(first.at(-1))
   })
@@ -177,7 +177,7 @@ describe('an overload', () => {
   test('does not become a burst by ending', () => {
     const { state, deadlines, calls, serve, pass } = start()
     calls(800, elastic)
-    pass(7_000, () => calls(4, elastic) && serve(4))
+    pass(7_000, () => calls(state.now % 100 === 0 ? 5 : 4, elastic) && serve(4))
     const [last] = calls(1, elastic)
     pass(1_000, () => serve(4))
     expect(deadlines.backlogs.get('b')).toMatchObject({ isSustained: true, isOverloaded: false })
@@ -234,10 +234,10 @@ describe('a pause of the thread', () => {
     expect(state.sent).toHaveLength(3_200)
   })
 
-  test('does not turn a standing queue into an overload', () => {
+  test('does not turn a slowly growing queue into an overload', () => {
     const { state, calls, serve, pass, block } = start()
     calls(800, elastic)
-    pass(7_000, () => calls(4, elastic) && serve(4))
+    pass(7_000, () => calls(state.now % 100 === 0 ? 5 : 4, elastic) && serve(4))
     block(6_000)
     pass(3_000, () => calls(4, elastic) && serve(4))
     expect(state.shed).toHaveLength(0)
