@@ -174,14 +174,14 @@ describe('an overload', () => {
     expect([isOverloadedAfter(0), isOverloadedAfter(2_000)]).toEqual([true, false])
   })
 
-  test('does not become a burst by ending', () => {
+  test('that ends before its first refusal drains like a burst', () => {
     const { state, deadlines, calls, serve, pass } = start()
     calls(800, elastic)
     pass(7_000, () => calls(state.now % 100 === 0 ? 5 : 4, elastic) && serve(4))
     const [last] = calls(1, elastic)
     pass(1_000, () => serve(4))
     expect(deadlines.backlogs.get('b')).toMatchObject({ isSustained: true, isOverloaded: false })
-    expect(last.deadline.endsAt(state.now)).toBe(last.begunAt + 5_000)
+    expect(last.deadline.endsAt(state.now)).toBe(state.now + 5_000)
   })
 
   test("leaves some of the thread's open requests to other buckets", () => {

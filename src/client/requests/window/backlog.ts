@@ -71,7 +71,6 @@ export class Backlog {
 
   /** Notes a successful response to a request that these calls were waiting for. */
   noteProgress(at: Millis): void {
-    if (this.isSustained) return
     this.drainedAt = at
     if (at - this.peakAt >= provenMs) this.provenAt = at
   }
