@@ -4,7 +4,7 @@
 import { describe, expect, test } from 'vitest'
 import { limits } from '../../../dist/base/limits.js'
 import { overloadWaitingMax } from '../../../dist/client/requests/window/send-window.js'
-import { elastic, isSent, start } from './virtual-window.js'
+import { elastic, get, isSent, start } from './virtual-window.js'
 
 const longestWait = (requests) =>
   requests.reduce((most, each) => Math.max(most, each.shedAfterMs ?? each.sentAt - each.begunAt), 0)
@@ -77,6 +77,34 @@ describe('a burst', () => {
     expect(state.shed).toHaveLength(0)
   })
 
+  test.each([
+    ['two steps', 2, 0],
+    ['eight steps', 8, 0],
+    ['a delay between their steps', 3, 30],
+  ])('is sent whole if its items have %s', (_name, steps, delayMs) => {
+    const { state, calls, serve, pass } = start()
+    calls(1_500, elastic)
+    let followUps = (steps - 1) * 1_500
+    pass(steps * 7_500 + 1_000, () => {
+      serve(2)
+      if (state.now <= 10_000 + delayMs || followUps === 0) return
+      calls(2, elastic)
+      followUps -= 2
+    })
+    expect([state.sent.length, state.shed.length]).toEqual([steps * 1_500, 0])
+  })
+
+  test("is sent whole if its items' second step is in a bucket that gets fewer turns", () => {
+    const { state, calls, serve, pass } = start()
+    for (const w of [1, 2, 3]) calls(1_000, { ...elastic, w })
+    pass(16_000, () => {
+      const firstSteps = state.inFlight.slice(0, 4).filter(({ message }) => message.key === 'b\0')
+      serve(4)
+      calls(firstSteps.length, { ...elastic, bucket: 'second' })
+    })
+    expect([state.sent.length, state.shed.length]).toEqual([6_000, 0])
+  })
+
   test('waits no longer than burstMsMax', () => {
     const { state, calls, answer, pass } = start()
     const burst = calls(400, { ...elastic, bytes: 8 * 1024 * 1024 })
@@ -136,6 +164,14 @@ describe('an overload', () => {
       calls(state.now % 250 === 0 ? 3 : 2, elastic)
     })
     expect(state.shed).toContain(first.at(-1))
+  })
+
+  test('is not hidden by a burst that has drained before it', () => {
+    const { state, calls, serve, pass } = start()
+    calls(10_000, { ...elastic, bucket: 'earlier' })
+    pass(4_000, () => serve(40))
+    pass(7_000, () => calls(8, elastic) && serve(4))
+    expect(state.shed.some(({ shedAfterMs }) => shedAfterMs === 0)).toBe(true)
   })
 
   test('is refused on arrival, but only until its queue is short again', () => {
@@ -202,6 +238,47 @@ describe('a pause of the thread', () => {
     block(pauseMs)
     while (state.inFlight.length > 0) answer()
     expect(state.sent).toHaveLength(1_000)
+  })
+
+  test.each([300, 500, 1_000, 2_000])('of %i ms in every turn is excused once while the nodes hang', (ms) => {
+    const { window, calls, call, block } = start({ exemptions: 1 })
+    const exactGet = call({ ...get, w: 2 })
+    const burst = calls(1_000, elastic)
+    while (window.waiting > 0) {
+      block(ms)
+      window.answered(exactGet, true)
+    }
+    expect(burst.at(-1).shedAfterMs).toBeLessThan(5_000 + 2 * ms)
+    expect(burst.at(-1).shedAfterMs).toBeGreaterThan(4_500)
+  })
+
+  test('is excused every time while the nodes respond, even to other calls', () => {
+    const { state, call, answer, block } = start()
+    const { deadline, begunAt } = call(elastic)
+    for (let turn = 0; turn < 10; turn++) {
+      const other = call()
+      block(1_110)
+      answer((request) => request === other)
+    }
+    expect(deadline.endsAt(state.now)).toBe(begunAt + 15_000)
+  })
+
+  test('is excused both before the requests are sent and before their responses are received', () => {
+    const { state, calls, answer, block } = start()
+    calls(1_000, elastic)
+    block(6_000)
+    block(6_000)
+    while (state.inFlight.length > 0) answer()
+    expect(state.sent).toHaveLength(1_000)
+  })
+
+  test('is excused for the calls that it meets, although an earlier one was longer', () => {
+    const { state, call, block, pass } = start()
+    block(20_110)
+    const { deadline, begunAt } = call(elastic)
+    for (const ms of [610, 2_110, 610]) block(ms)
+    pass(500)
+    expect(deadline.endsAt(state.now)).toBe(begunAt + 7_000)
   })
 
   test('does not extend a timeout that was passed, and is named as the cause', () => {

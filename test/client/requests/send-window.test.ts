@@ -228,6 +228,7 @@ test.each([
   ['another quorum', { w: 3 }, {}],
   ['another bucket', { bucket: 'blocked' }, {}],
   ['large values', { w: 3, bytes: 10_000 }, { bytes: 10_000 }],
+  ['values that fill the limit on bytes', { w: 3, bytes: MiB }, { bytes: 10_000 }],
 ])('unanswered writes with %s leave the window to the others', (_name, blocked, healthy) => {
   const { state, window, calls, answer, pass } = start()
   const stuck = new Set(calls(3_000, { ...blocked, timeout: 60_000 }))
@@ -308,6 +309,30 @@ test('silent nodes get few further requests, even while gets are answered from m
     answer((request) => request === read)
   })
   expect(state.inFlight.length).toBeLessThan(2 * windowInitial)
+})
+
+test('silent nodes get few probes, however many lanes wait for them', () => {
+  const { state, calls, pass } = start()
+  for (let bucket = 0; bucket < 200; bucket++) calls(20, { bucket: `b${bucket}` })
+  const sentAtOnce = state.sent.length
+  pass(1_000)
+  expect(state.sent.length - sentAtOnce).toBeLessThan(100)
+})
+
+test.each([
+  ["an update's conditional put", { condition: 'unchanged' }],
+  ["the replicator's merge", { change: 'merge' }],
+])('%s does not wait for a burst of plain puts in its bucket', (_name, write) => {
+  const { calls, call } = start()
+  calls(1_000, { bytes: 2_000 })
+  expect(isSent(call({ ...write, bytes: 2_000 }))).toBe(true)
+})
+
+test('a draining queue may use nearly all of a long timeout', () => {
+  const { state, calls, answer, pass } = start()
+  const requests = calls(116, { timeout: 60_000, bytes: 8 * MiB })
+  pass(60_000, () => state.now % 500 === 0 && answer())
+  expect(requests.every(isSent)).toBe(true)
 })
 
 test('a value above the limit on bytes is sent alone, and smaller ones do not starve it', () => {

@@ -2,8 +2,9 @@
 // to wait: in a lane, behind their key, or for their turn to start. It counts calls instead of requests,
 // because a call may pass through several of these queues.
 //
-// The backlog drains from its last peak until its last success. A burst has one peak, whereas a queue that
-// grows or stands keeps reaching new ones. All times are running times (pause-clock.ts), unless noted.
+// The backlog drains from its last peak until its last success. A burst has one peak, even if each success
+// starts its item's next step, whereas an overload keeps reaching new ones. All times are running times
+// (pause-clock.ts), unless noted.
 //
 // Invariant: only a successful response extends the time for which the backlog has drained.
 
@@ -15,12 +16,10 @@ export interface WaitingCall extends Link<WaitingCall> {
   readonly joinedAt: Millis
 }
 
-/** A success offsets a little less than one arrival, so that a standing queue reaches new peaks too. */
-const successWeight = 0.9
 /** A drain of this length proves a burst. A shorter one may be the gap between two waves of an overload. */
 const provenMs: Millis = 2_000
 /** A queue is short while its oldest call has waited for less than this share of its timeout. */
-const shortShare = 0.1
+export const shortShare = 0.1
 
 export class Backlog {
   readonly calls = new Chain<WaitingCall>()
@@ -32,19 +31,22 @@ export class Backlog {
   private drainedAt: Millis = 0
   /** The end of the last drain that lasted for `provenMs`. */
   private provenAt: Millis = 0
-  /** The real time for which the queue has grown or stood since it was short, and the tick of its peak. */
+  /** The real time for which the queue has grown since it was short, and the tick of its peak. */
   private grownMs: Millis = 0
   private peakTick: Millis = 0
 
   constructor(readonly bucket: string) {}
 
-  /** Whether the queue has grown or stood for longer than a timeout. */
+  /** Whether the queue has grown for longer than a timeout. */
   get isSustained(): boolean {
     return this.grownMs > (this.calls.first?.timeoutMs ?? 0)
   }
 
-  /** `tickedAt` is the real time of the last tick, so the calls of one long loop all arrive together. */
-  add(call: WaitingCall, tickedAt: Millis): void {
+  /**
+   * `tickedAt` is the real time of the last tick, so the calls of one long loop all arrive together. A call
+   * that `replaces` one of any bucket may be its next step, and makes no peak.
+   */
+  add(call: WaitingCall, tickedAt: Millis, replaces: boolean): void {
     const oldest = this.calls.first ?? call
     this.calls.push(call)
     const isShort = call.joinedAt - oldest.joinedAt < shortShare * oldest.timeoutMs
@@ -52,8 +54,10 @@ export class Backlog {
     if (isShort && call.joinedAt - this.refusedAt >= provenMs) {
       this.grownMs = 0
       this.isOverloaded = false
-    } else if (--this.belowPeak >= 0) return
-    else this.grownMs += Math.min(provenMs, tickedAt - this.peakTick)
+    } else if (this.belowPeak > 0 || replaces) {
+      this.belowPeak = Math.max(0, this.belowPeak - 1)
+      return
+    } else this.grownMs += Math.min(provenMs, tickedAt - this.peakTick)
     this.belowPeak = 0
     this.peakAt = call.joinedAt
     this.peakTick = tickedAt
@@ -65,7 +69,7 @@ export class Backlog {
   }
 
   noteSuccess(at: Millis): void {
-    this.belowPeak += successWeight
+    this.belowPeak++
     this.noteProgress(at)
   }
 

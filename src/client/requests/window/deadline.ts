@@ -5,6 +5,7 @@
 // Invariant: a deadline is never earlier than the timeout, and an elastic one never later than `burstMsMax`.
 
 import { limits } from '../../../base/limits.js'
+import { getOrInsert } from '../../../base/maps.js'
 import type { Key, Millis } from '../../../base/units.js'
 import { writtenBucket } from '../../catalog/write-gate.js'
 import { Backlog, type WaitingCall } from './backlog.js'
@@ -38,8 +39,38 @@ export class Deadlines {
   readonly pauses = new PauseClock()
   /** The backlogs that are not empty, by bucket. */
   readonly backlogs = new Map<string, Backlog>()
+  /** The recent successes of waiting calls that no call has replaced, and all those of the current tick. */
+  private vacancies = 0
+  private successesInTick = 0
+  private tickedAt: Millis = 0
 
   constructor(readonly now: () => Millis) {}
+
+  join(call: WaitingCall, bucket: string): Backlog {
+    const backlog = getOrInsert(this.backlogs, bucket, () => new Backlog(bucket))
+    const replaces = this.vacancies > 0
+    if (replaces) this.vacancies--
+    backlog.add(call, this.pauses.tickedAt, replaces)
+    return backlog
+  }
+
+  leave(call: WaitingCall, backlog: Backlog, isSuccess: boolean): void {
+    backlog.calls.remove(call)
+    if (backlog.calls.size === 0) this.backlogs.delete(backlog.bucket)
+    if (!isSuccess) return
+    const { pauses } = this
+    const at = this.now()
+    pauses.noteSuccess(at)
+    backlog.noteSuccess(pauses.runningTime(at))
+    // A vacancy lasts for two ticks at most, so that a burst that has drained cannot hide a later overload.
+    if (this.tickedAt !== pauses.tickedAt) {
+      this.vacancies = Math.min(this.vacancies, this.successesInTick)
+      this.successesInTick = 0
+      this.tickedAt = pauses.tickedAt
+    }
+    this.vacancies++
+    this.successesInTick++
+  }
 }
 
 export class CallDeadline implements Deadline, WaitingCall {
@@ -70,29 +101,22 @@ export class CallDeadline implements Deadline, WaitingCall {
   }
 
   endsAt(at: Millis): Millis {
-    const { begunAt, timeoutMs, backlog } = this
+    const { begunAt, pausedBefore, timeoutMs, backlog } = this
     if (!this.isElastic || backlog?.isOverloaded) return begunAt + timeoutMs
-    const excusedMs = this.pausedMs(at) + (backlog?.excusedMs(begunAt - this.pausedBefore) ?? 0)
-    return begunAt + Math.min(timeoutMs + excusedMs, limits.burstMsMax)
+    const pausedMs = this.thread.pauses.excusedMs(begunAt, pausedBefore, at)
+    const drainedMs = backlog?.excusedMs(begunAt - pausedBefore) ?? 0
+    return begunAt + Math.min(timeoutMs + pausedMs + drainedMs, limits.burstMsMax)
   }
 
   blockedMs(at: Millis): Millis {
-    const pausedMs = this.pausedMs(at)
+    const pausedMs = this.thread.pauses.pausedMs(at) - this.pausedBefore
     return 2 * pausedMs > at - this.begunAt && !this.backlog?.isOverloaded ? Math.round(pausedMs) : 0
-  }
-
-  private pausedMs(at: Millis): Millis {
-    return Math.max(0, this.thread.pauses.pausedMs(at) - this.pausedBefore)
   }
 
   startWaiting(key: Key, at: Millis): void {
     if (this.backlog !== undefined || this.hasEnded) return
-    const { backlogs, pauses } = this.thread
-    const bucket = writtenBucket(key)
-    this.backlog = backlogs.get(bucket) ?? new Backlog(bucket)
-    if (this.backlog.calls.size === 0) backlogs.set(bucket, this.backlog)
-    this.joinedAt = pauses.runningTime(at)
-    this.backlog.add(this, pauses.tickedAt)
+    this.joinedAt = this.thread.pauses.runningTime(at)
+    this.backlog = this.thread.join(this, writtenBucket(key))
   }
 
   noteProgress(at: Millis): void {
@@ -100,12 +124,8 @@ export class CallDeadline implements Deadline, WaitingCall {
   }
 
   end(isSuccess: boolean): void {
-    const { backlog, thread, hasEnded } = this
+    if (this.backlog !== undefined && !this.hasEnded) this.thread.leave(this, this.backlog, isSuccess)
     this.hasEnded = true
-    if (backlog === undefined || hasEnded) return
-    backlog.calls.remove(this)
-    if (backlog.calls.size === 0) thread.backlogs.delete(backlog.bucket)
-    else if (isSuccess) backlog.noteSuccess(thread.pauses.runningTime(thread.now()))
   }
 }
 

@@ -6,6 +6,7 @@
 
 import type { Key, Millis } from '../../../base/units.js'
 import type { Message } from '../../../core/protocol/envelope.js'
+import { shortShare } from './backlog.js'
 import { Chain, type Link } from './chain.js'
 import type { Deadline } from './deadline.js'
 
@@ -43,7 +44,7 @@ export class Place implements Link<Place> {
   state: 'waiting' | 'sent' = 'waiting'
   key: WaitingKey | undefined = undefined
   /** The lane's `started` when the request arrived. */
-  startedBefore: number
+  readonly startedBefore: number
   /** Until this time, the request cannot have waited too long, so a tick need not look at its deadline. */
   readonly safeUntil: Millis
 
@@ -72,8 +73,6 @@ const queueMargin = 2
 /** A sustained queue is too long from this share of a timeout, and is then kept to the smaller share. */
 const queueShare = 0.6
 const overloadedQueueShare = 0.4
-/** A lane's throughput is known once its first request has waited for this share of a timeout. */
-const sampleShare = 0.1
 
 export class Lane {
   readonly waiting = new Chain<Place>()
@@ -129,7 +128,8 @@ export class Lane {
   /** Whether a new request would wait too long, at the throughput that the first waiting one has seen. */
   isTooLongFor({ timeoutMs }: Deadline, at: Millis, runningAt: Millis): boolean {
     const { first, size } = this.waiting
-    if (first === undefined || runningAt - first.since < sampleShare * timeoutMs) return false
+    // A short queue has not shown its throughput yet.
+    if (first === undefined || runningAt - first.since < shortShare * timeoutMs) return false
     const sentMeanwhile = this.started - first.startedBefore
     // The deadlines of an overload are fixed, so its pauses count.
     return first.request.deadline.backlog?.isOverloaded

@@ -95,13 +95,8 @@ export class Lanes {
   startWaiting(place: Place, goesFirst: boolean): void {
     const { message } = place.request
     const { waiting } = place.lane
-    if (goesFirst && waiting.first !== undefined) {
-      // The first place measures the lane's throughput.
-      place.since = waiting.first.since
-      place.realSince = waiting.first.realSince
-      place.startedBefore = waiting.first.startedBefore
-      waiting.unshift(place)
-    } else waiting.push(place)
+    if (goesFirst) waiting.unshift(place)
+    else waiting.push(place)
     if (message.type !== 'get' && message.type !== 'put') return
     const hash = message.hash || 1
     const key = this.keyToFollow(message) ?? { hash, lane: place.lane, count: 0, hasRead: false }

@@ -5,13 +5,15 @@
 // therefore always send. If that request succeeds while older ones get no response, their lanes are stalled,
 // and no longer count. Silence alone would prove nothing, because cold nodes are silent too.
 //
-// The clock is injected, so that the simulator runs the same code in virtual time.
+// docs/internals/overload.md states the contract. The clock is injected, so that the simulator runs the same
+// code in virtual time.
 //
 // Invariant: a waiting request has had no effect. It is shed rather than sent too late to succeed.
 
 import { assert } from '../../../base/assert.js'
 import { limits } from '../../../base/limits.js'
 import type { Millis } from '../../../base/units.js'
+import { isExact } from '../../../core/protocol/write.js'
 import type { Ring } from '../../../core/ring/ring.js'
 import { type Lane, Place, type WholeCall, type WindowedRequest } from './lane.js'
 import { countedBytes, type DataRequest, keyOf, Lanes, weightOf } from './lanes.js'
@@ -159,7 +161,9 @@ export class SendWindow<R extends WindowedRequest> {
   }
 
   /** Call this before `leave` if the request has ended with a response. */
-  answered({ place }: R, isSuccess: boolean): void {
+  answered({ message, place }: R, isSuccess: boolean): void {
+    // The gateway answers exact gets from shared memory even while the nodes hang.
+    if (isSuccess && !(message.type === 'get' && isExact(message))) this.pauses.noteSuccess(this.ports.now())
     if (place?.state !== 'sent') return
     const { lane, since } = place
     const at = this.ports.now()
