@@ -71,7 +71,7 @@ class UpdateBatch {
     const deadline = new StepDeadline(this.updates)
     this.ticket = new CallTicket(
       requests.calls,
-      { type: 'call', key, kind: how.w ?? 0, weight: 1 },
+      { type: 'call', key, kind: requests.calls.laneFor(how.w ?? 0), weight: 1 },
       deadline,
       () => shedError(deadline, (...failure) => keyFailure('update', key, ...failure)),
     )

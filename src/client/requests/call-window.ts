@@ -2,6 +2,9 @@
 // runs the application's function, so it waits before its first step, where a refusal wastes nothing. The
 // calls have a send window of their own, in which the latency is that of a whole call.
 //
+// Calls that start together are spread over lanes by their position in that group. A single call therefore
+// waits only for the first few calls of a burst, and a small batch only for a small part of it.
+//
 // Invariant: a call that holds a lock never waits here.
 
 import type { RingspunError } from '../../base/errors.js'
@@ -15,10 +18,17 @@ import type { Place, WholeCall, WindowedRequest } from './window/lane.js'
 import { PauseClock } from './window/pause-clock.js'
 import { SendWindow } from './window/send-window.js'
 
+/** Each lane takes this many times as many calls of a group as the previous one. */
+const laneGrowth = 16
+/** Enough for a group of `requestsInFlightMax` calls. */
+const lanesPerKind = 4
+
 export class CallWindow {
   readonly window: SendWindow<CallTicket>
   readonly ticker: Ticker
   private readonly shedCalls = new ShedRequests()
+  /** The number of calls that have started since the application's code last yielded. */
+  private groupSize = 0
 
   /** The window outlasts a handover, which replaces `meter`. */
   constructor(public meter: Meter) {
@@ -38,6 +48,17 @@ export class CallWindow {
       this.window.tick()
       if (this.window.isEmpty) this.ticker.stop()
     })
+  }
+
+  /** Returns the `kind` of a call's lane. Call it once, when the application makes the call. */
+  laneFor(kind: number): number {
+    if (this.groupSize++ === 0) queueMicrotask(this.endGroup)
+    const rank = Math.floor(Math.log2(this.groupSize) / Math.log2(laneGrowth))
+    return kind * lanesPerKind + Math.min(rank, lanesPerKind - 1)
+  }
+
+  private readonly endGroup = (): void => {
+    this.groupSize = 0
   }
 
   refuseWaiting(reason: RingspunError): void {

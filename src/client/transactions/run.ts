@@ -84,13 +84,14 @@ class RunningCall implements TransactionCall {
     this.id = call.id
     this.note = call.note
     const keys = call.keys()
+    const { calls } = core.current.requests
     const whole = {
       type: 'call',
       key: keys[0] as Key,
-      kind: transactionKind,
+      kind: calls.laneFor(transactionKind),
       weight: writesPerKey * keys.length,
     } as const
-    this.admission = new CallTicket(core.current.requests.calls, whole, call.deadline, () =>
+    this.admission = new CallTicket(calls, whole, call.deadline, () =>
       shedError(
         call.deadline,
         (code, details, reason) => new RingspunError(code, `transaction: ${reason} (no effect)`, details),

@@ -101,3 +101,20 @@ test.each([
   await written
   expect(request.envelope.deadline > deadline).toBe(isMoved)
 })
+
+test.each([
+  ['update', (_cluster, rows, key) => rows.update(key, () => undefined)],
+  ['transaction', (cluster, rows, key) => cluster.update([[rows, key]], () => undefined)],
+])('a single %s shares its lane with only the first calls of a burst', async (_name, write) => {
+  const cluster = await openSmall({ timeout: 120_000 })
+  const rows = cluster.bucket('rows', { exact: true })
+  const { window } = cluster.core.current.requests.calls
+  const enter = vi.spyOn(window, 'enter')
+  const burst = times(40, (id) => write(cluster, rows, `burst-${id}`))
+  await Promise.resolve()
+  await Promise.all([write(cluster, rows, 'single'), ...burst])
+  const laneOf = (key: string) =>
+    enter.mock.calls.find(([{ message }]) => message.key.endsWith(key))[0].message.kind
+  const ahead = times(40, (id) => laneOf(`burst-${id}`)).filter((lane) => lane === laneOf('single'))
+  expect(ahead).toHaveLength(15)
+})
