@@ -42,7 +42,10 @@ export interface Waitlist {
   readonly isContested: boolean
   /** Makes the next wait include this key, which another writer has locked or changed. */
   noteConflict(key: Key): void
-  waitUntilFirst(isWanted: () => boolean): Promise<void>
+  /** Resolves to whether the transaction is first. */
+  waitUntilFirst(isWanted: () => boolean): Promise<boolean>
+  /** Gives up early. Returns undefined unless this thread has just had to wait to write one of the keys. */
+  waitBriefly(isWanted: () => boolean): Promise<boolean> | undefined
   leave(): void
 }
 

@@ -66,10 +66,13 @@ export class Transaction {
   private readonly receipt: Key | undefined
   private attempt: Attempt | undefined
   private waitlist: Waitlist | undefined
+  /** True once the call wants locks or is first in the waitlist. Until then, it may pass earlier writers. */
+  private isWriter = false
   private tries = 0
   private conflicts = 0
-  /** The time that the failed attempts have taken. */
+  /** The time that the failed attempts have taken outside the waitlist, and when the current one started. */
   private lostMs: Millis = 0
+  private triedAt: Millis = 0
   /** False if the function is too slow to run under locks, or a key holds a CRDT, which cannot be locked. */
   private mayLockFirst = true
   private isCancelled = false
@@ -122,11 +125,13 @@ export class Transaction {
     const { transactions, call, waitlist } = this
     let failure: RingspunError | undefined
     for (let pauseMs = 2; ; ) {
-      if (waitlist !== undefined && (this.tries > 0 || waitlist.isContested))
-        await waitlist.waitUntilFirst(() => !this.isOver())
+      this.isWriter ||= this.tries >= optimisticTries
+      const isWanted = () => !this.isOver()
+      const turn = this.isWriter ? waitlist?.waitUntilFirst(isWanted) : waitlist?.waitBriefly(isWanted)
+      if (turn !== undefined && (await turn)) this.isWriter = true
       if (this.isOver()) throw this.failure(`after ${this.tries} tries`, failure)
       this.tries++
-      const triedAt = transactions.ports.now()
+      this.triedAt = transactions.ports.now()
       try {
         const outcome = await this.tryOnce()
         if (outcome !== undefined) return outcome
@@ -142,7 +147,7 @@ export class Transaction {
         failure = error
         pauseMs = Math.min(2 * pauseMs, retryMsMax)
       }
-      this.lostMs += transactions.ports.now() - triedAt
+      this.lostMs += transactions.ports.now() - this.triedAt
       for (const key of this.attempt?.changedKeys ?? []) waitlist?.noteConflict(key)
       const finished = this.attempt?.finish()
       this.attempt = undefined
@@ -175,11 +180,24 @@ export class Transaction {
     const turn = tries === 1 ? call.admission?.enter() : undefined
     if (turn !== undefined)
       await this.wait(turn, 'its turn').catch((error: unknown) => Promise.reject(new Thrown(error)))
+    if (!this.isWriter && !(await this.becomeWriter(keys, versions))) return undefined
     if (!(await this.lockRest(keys, versions, decision.writes))) return undefined
     call.note?.('all keys are locked')
     if (!(await this.commit(keys, versions, decision.writes, readAt))) return undefined
     call.note?.(`the commit record is stored, with ${decision.writes.size} writes`)
     return outcome
+  }
+
+  /** Lets earlier writers of contended keys go first. Returns false if they have changed the keys. */
+  private async becomeWriter(keys: readonly Key[], versions: Versions): Promise<boolean> {
+    const { waitlist, transactions } = this
+    this.isWriter = true
+    if (waitlist?.isContested !== true) return true
+    await waitlist.waitUntilFirst(() => !this.isOver())
+    this.triedAt = transactions.ports.now()
+    if (this.isOver()) throw new Thrown(this.failure('while it waited for earlier writers', undefined))
+    const current = await this.readAll(keys, (key) => transactions.keys.read(key, this.call.deadline))
+    return this.areSame(keys, versions, current)
   }
 
   private async decide(

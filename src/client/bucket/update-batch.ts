@@ -1,6 +1,7 @@
 // Runs the updates of one key that are waiting in this thread. A round reads the key once, passes the value
 // through the functions in call order, and stores the last result with one conditional put. If another writer
-// intervened, this thread joins the waitlist (update-waitlist.ts) and repeats the round.
+// intervened, this thread joins the waitlist (update-waitlist.ts) and repeats the round. For a key that is
+// already contended, it joins once a function has returned a write, so calls that write nothing can pass.
 //
 // Invariant: an outcome that depends on an unstored value reaches its caller only after the put has
 // succeeded. Otherwise the function runs again.
@@ -24,7 +25,7 @@ import { StepDeadline } from '../requests/window/deadline.js'
 import type { KeyQueue } from '../requests/write-queue.js'
 import { type FoundObject, readForWrite, readUnconfirmed, valuesIn } from './read-object.js'
 import { type Invocation, UpdateCall, type Version } from './update.js'
-import { UpdateWaitlist } from './update-waitlist.js'
+import { briefWaitMs, UpdateWaitlist } from './update-waitlist.js'
 
 /** An update that starts a batch on reaching the head of its queue, unless an earlier batch included it. */
 export class QueuedUpdate<T> extends UpdateCall<T> {
@@ -58,6 +59,8 @@ class UpdateBatch {
   private readonly ticket: CallTicket
   private updates: Update[]
   private hasConflicted = false
+  /** True once this thread has been first in the waitlist. */
+  private hasTurn = false
   private wasStale = false
 
   constructor(
@@ -88,12 +91,12 @@ class UpdateBatch {
       const turn = this.first.invocation === undefined ? ticket.enter() : undefined
       if (turn !== undefined) await turn.catch((error: unknown) => this.refuse(error))
       while (this.hasUpdates()) {
-        if (!waitlist.isJoined && (this.hasConflicted || waitlist.isContested)) {
-          ticket.leave(false)
-          await waitlist.waitUntilFirst(() => this.hasUpdates())
-          // Later arrivals wait for the next batch, behind the other threads.
-          this.gather()
-        } else if (waitlist.needsRenewal) await waitlist.waitUntilFirst(() => this.hasUpdates())
+        // An update's last try must not be spent on a value that the threads ahead are about to replace.
+        const isLastTry = this.updates.some(({ triesLeft }) => triesLeft === 1)
+        if (!this.hasTurn && (this.hasConflicted || (isLastTry && waitlist.isContested)))
+          await this.joinWaitlist()
+        else if (!waitlist.isJoined && waitlist.expectsWrite) await this.joinWaitlist(now() + briefWaitMs)
+        else if (this.hasTurn && waitlist.needsRenewal) await waitlist.waitUntilFirst(() => this.hasUpdates())
         if (this.hasUpdates()) await this.round()
       }
     } catch (error) {
@@ -103,6 +106,13 @@ class UpdateBatch {
       waitlist.leave()
       this.queue.release()
     }
+  }
+
+  private async joinWaitlist(until?: Millis): Promise<void> {
+    this.ticket.leave(false)
+    this.hasTurn = await this.waitlist.waitUntilFirst(() => this.hasUpdates(), until)
+    // Later arrivals wait for the next batch, behind the other threads.
+    this.gather()
   }
 
   /** This neither throws nor copies a shed call's error, because refusing must cost less than serving. */
@@ -122,12 +132,12 @@ class UpdateBatch {
     return this.updates.length > 0
   }
 
-  private async round(): Promise<void> {
+  private async round(read?: Version): Promise<void> {
     const head = this.updates[0] as Update
     const earlier = head.invocation?.input
     // A function that has outlasted its round keeps its input. That may be too old for the other updates.
     const isContinued = earlier?.isStored === true
-    const base = isContinued ? earlier : (this.readShared() ?? (await this.readByMessages()))
+    const base = isContinued ? earlier : (read ?? this.readShared() ?? (await this.readByMessages()))
     const steps: Step[] = []
     let closesAt = Number.POSITIVE_INFINITY
     for (const update of isContinued ? [head] : this.updates) {
@@ -147,6 +157,13 @@ class UpdateBatch {
         return this.setAside(update)
       }
       const step = this.stepOf(update, outcome, input)
+      if (steps.length === 0 && step.isWrite && !this.hasTurn && this.waitlist.isContested) {
+        await this.joinWaitlist()
+        if (!this.hasUpdates()) return
+        const current = this.readShared() ?? (await this.readByMessages())
+        if (update.isSettled || !isSameVersion(base.object, current.object))
+          return this.hasUpdates() ? this.round(current) : undefined
+      }
       const isUnchecked = steps.length === 0 && !step.isWrite
       if (isUnchecked && base.mayBeStale && !(await this.confirm(base))) return
       if (isUnchecked) this.deliver(step, this.tokenOf(base.context, base))

@@ -13,8 +13,10 @@ import type { CacheTables } from '../cache/thread/tables.js'
 /** A thread that does not renew its place for this long loses it, so a hung thread cannot block others. */
 const placeMsMax: Millis = 1_000
 const renewEveryMs: Millis = 250
-/** For this long after a conflict, a thread joins the waitlist before its first attempt. */
+/** For this long after its write has had to wait, a thread expects its next call to write too. */
 const contestedMs: Millis = 1_000
+/** Such a call waits this long before its function runs, which usually saves a run on an outdated value. */
+export const briefWaitMs: Millis = 50
 /** The number of keys that a thread remembers as contended. Evicting one costs at most a wasted attempt. */
 const contestedMax = 1_000
 
@@ -39,8 +41,13 @@ export class UpdateWaitlist {
 
   /** True if other threads are in the waitlist, or were a moment ago. */
   get isContested(): boolean {
-    const { contested, leases } = this.tables
-    if (leases instanceof Leases && leases.hasWaitlist(this.key)) return true
+    const { leases } = this.tables
+    return (leases instanceof Leases && leases.hasWaitlist(this.key)) || this.expectsWrite
+  }
+
+  /** True if a write of this thread had to wait a moment ago. */
+  get expectsWrite(): boolean {
+    const { contested } = this.tables
     if (contested.size === 0) return false
     const name = String(this.key.low)
     if (now() < (contested.get(name) ?? 0)) return true
@@ -52,21 +59,27 @@ export class UpdateWaitlist {
     return this.isJoined && now() > this.renewedAt + renewEveryMs
   }
 
-  /** Joins the waitlist or renews a place. Resolves when this thread is first or `isWanted` is false. */
-  async waitUntilFirst(isWanted: () => boolean): Promise<void> {
+  /**
+   * Joins the waitlist or renews a place. Resolves to true when this thread is first, and to false once
+   * `isWanted` is false. A call that may write nothing passes `until`, and then stops waiting at that time.
+   */
+  async waitUntilFirst(isWanted: () => boolean, until?: Millis): Promise<boolean> {
     const { leases } = this.tables
     while (isWanted()) {
       // If the table is full, the update goes ahead without waiting.
       this.place = await leases.take(this.key, placeMsMax)
       this.renewedAt = now()
       const ahead = this.place?.ahead
-      if (ahead === undefined) return
-      this.noteContested()
+      if (ahead === undefined) return true
+      if (until === undefined) this.noteContested()
+      const waitMs = until === undefined ? renewEveryMs : until - now()
+      if (waitMs <= 0) break
       const renewal = new AbortController()
-      const timer = setTimeout(() => renewal.abort(), renewEveryMs)
+      const timer = setTimeout(() => renewal.abort(), waitMs)
       await leases.wait(ahead, renewal.signal)
       clearTimeout(timer)
     }
+    return false
   }
 
   leave(): void {

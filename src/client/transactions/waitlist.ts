@@ -8,7 +8,7 @@ import { getOrInsert } from '../../base/maps.js'
 import type { Key, Millis } from '../../base/units.js'
 import { now } from '../../runtime/threads/clock.js'
 import type { Waitlist } from '../../transactions/ports.js'
-import { UpdateWaitlist } from '../bucket/update-waitlist.js'
+import { briefWaitMs, UpdateWaitlist } from '../bucket/update-waitlist.js'
 import type { CacheTables } from '../cache/thread/tables.js'
 import type { ClusterCore } from '../cluster/core.js'
 
@@ -37,9 +37,15 @@ export class TransactionWaitlist implements Waitlist {
     if (this.queuedKeys.size < placesMax) this.queuedKeys.add(key)
   }
 
-  async waitUntilFirst(isWanted: () => boolean): Promise<void> {
+  waitBriefly(isWanted: () => boolean): Promise<boolean> | undefined {
+    const expectsWrite = this.keys.some((key) => this.waitlistOf(key).expectsWrite)
+    return expectsWrite ? this.waitUntilFirst(isWanted, now() + briefWaitMs) : undefined
+  }
+
+  async waitUntilFirst(isWanted: () => boolean, until?: Millis): Promise<boolean> {
     this.arrivedAt ??= now()
     const isCurrent = (): boolean => this.tables === this.core.current.caches
+    let areFirst: boolean[]
     do {
       if (!isCurrent()) this.leave()
       this.tables = this.core.current.caches
@@ -47,8 +53,11 @@ export class TransactionWaitlist implements Waitlist {
       const places = [...this.queuedKeys].map((key) =>
         getOrInsert(this.places, key, () => this.waitlistOf(key)),
       )
-      await Promise.all(places.map((place) => place.waitUntilFirst(() => isCurrent() && isWanted())))
+      areFirst = await Promise.all(
+        places.map((place) => place.waitUntilFirst(() => isCurrent() && isWanted(), until)),
+      )
     } while (!isCurrent() && isWanted())
+    return areFirst.every(Boolean)
   }
 
   leave(): void {

@@ -1,0 +1,104 @@
+// Another thread is first in the waitlist of a key, as it is while its function runs. Calls that write
+// nothing pass it, and calls that write wait for it.
+
+import { once } from 'node:events'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { conflicts } from '../support/conflict-modes.js'
+import { openShared } from './helpers.js'
+
+const cluster = await openShared({ conflicts, timeout: 120_000 })
+const rows = cluster.bucket<number>('rows', { exact: true })
+const increment = (value = 0) => value + 1
+
+/** Makes every key contended, and holds the first call that queues until `release`. */
+function contend() {
+  const { leases } = cluster.core.current.caches
+  const take = leases.take.bind(leases)
+  let release = () => {}
+  const released = new Promise<void>((resolve) => (release = resolve))
+  const contested = vi.spyOn(leases, 'hasWaitlist').mockReturnValue(true)
+  const taken = vi.spyOn(leases, 'take').mockImplementationOnce((...key) => released.then(() => take(...key)))
+  onTestFinished(() => {
+    contested.mockRestore()
+    taken.mockRestore()
+  })
+  return { taken, release, untilQueued: () => vi.waitFor(() => expect(taken).toHaveBeenCalled(), 30_000) }
+}
+
+const update = (key: string, change, options = {}) => rows.update(key, change, options)
+const transact = (key: string, change) => cluster.update([[rows, key]], ([value]) => [change(value)])
+
+describe.each([
+  ['an update', update, transact],
+  ['a transaction', transact, update],
+])('%s of a contended key', (name, write, writeElsewhere) => {
+  test('does not queue if it writes nothing', async () => {
+    const { taken, release } = contend()
+    release()
+    expect(await write(`read by ${name}`, () => undefined)).toMatchObject({ written: false, tries: 1 })
+    expect(taken).not.toHaveBeenCalled()
+  })
+
+  test('waits only briefly if it writes nothing just after a write has had to wait', async () => {
+    const key = `hot for ${name}`
+    const { caches } = cluster.core.current
+    const { taken, release } = contend()
+    release()
+    caches.contested.set(String(cluster.core.current.hash(`rows\0${key}`)), Number.POSITIVE_INFINITY)
+    // The thread ahead never leaves.
+    taken.mockReset().mockReturnValue({ ahead: {} })
+    const spies = [
+      vi.spyOn(caches.leases, 'wait').mockImplementation((_ahead, signal) => once(signal, 'abort')),
+      vi.spyOn(caches.leases, 'release').mockReturnValue(),
+    ]
+    expect(await write(key, () => undefined)).toMatchObject({ written: false, tries: 1 })
+    expect(taken).toHaveBeenCalled()
+    await vi.waitFor(() => expect(spies[1]).toHaveBeenCalled())
+    for (const spy of spies) spy.mockRestore()
+  })
+
+  test.each([
+    ['once if the key stays unchanged', 0],
+    ['again if an earlier writer changes the key', 1],
+  ])('queues before it writes, and runs its function %s', async (_title, earlier) => {
+    const key = `${name} after ${earlier}`
+    const { release, untilQueued } = contend()
+    const written = write(key, increment)
+    await untilQueued()
+    if (earlier > 0) await writeElsewhere(key, (value) => increment(value))
+    release()
+    expect(await written).toMatchObject({ written: true, tries: earlier + 1 })
+    expect((await rows.get(key)).value).toBe(earlier + 1)
+  })
+})
+
+test('an update queues before its last try, so an earlier writer cannot fail it', async () => {
+  const { release, untilQueued } = contend()
+  const written = update('last', increment, { tries: 1 })
+  await untilQueued()
+  await transact('last', increment)
+  release()
+  expect(await written).toMatchObject({ value: 2, tries: 1 })
+})
+
+test('an update in the default bucket queues only if it writes', async () => {
+  const plain = cluster.bucket<number>('plain')
+  const { taken, release, untilQueued } = contend()
+  await plain.update('k', () => undefined)
+  expect(taken).not.toHaveBeenCalled()
+  const written = plain.update('k', increment)
+  await untilQueued()
+  release()
+  expect(await written).toMatchObject({ value: 1, tries: 1 })
+})
+
+test('an update that is aborted in the waitlist writes nothing, and the next one runs', async () => {
+  const { release, untilQueued } = contend()
+  const controller = new AbortController()
+  const aborted = update('aborted', () => 100, { signal: controller.signal }).catch(({ code }) => code)
+  await untilQueued()
+  const next = update('aborted', increment)
+  controller.abort()
+  release()
+  expect([await aborted, (await next).value]).toEqual(['aborted', 1])
+})
