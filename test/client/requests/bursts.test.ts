@@ -156,12 +156,22 @@ describe('an overload', () => {
     expect(longestWait(state.sent)).toBeLessThan(5_000 + 2 * everyMs)
   })
 
-  test('whose queue grows slowly is shed', () => {
+  test('whose queue grows by a fiftieth of the throughput is shed within a minute', () => {
+    const { state, window, calls, serve, pass } = start()
+    calls(3_000, elastic)
+    pass(60_000, () => {
+      serve(2)
+      calls(state.now % 250 === 0 ? 3 : 2, elastic)
+    })
+    expect(window.waiting).toBeLessThan(500)
+  })
+
+  test('whose queue grows by a quarter of the throughput is shed within a timeout', () => {
     const { state, calls, serve, pass } = start()
     const first = calls(3_000, elastic)
     pass(5_000, () => {
       serve(2)
-      calls(state.now % 250 === 0 ? 3 : 2, elastic)
+      calls(state.now % 20 === 0 ? 3 : 2, elastic)
     })
     expect(state.shed).toContain(first.at(-1))
   })
@@ -213,7 +223,7 @@ describe('an overload', () => {
   test('that ends before its first refusal drains like a burst', () => {
     const { state, deadlines, calls, serve, pass } = start()
     calls(800, elastic)
-    pass(7_000, () => calls(state.now % 100 === 0 ? 5 : 4, elastic) && serve(4))
+    pass(7_000, () => calls(state.now % 50 === 0 ? 5 : 4, elastic) && serve(4))
     const [last] = calls(1, elastic)
     pass(1_000, () => serve(4))
     expect(deadlines.backlogs.get('b')).toMatchObject({ isSustained: true, isOverloaded: false })
@@ -314,7 +324,7 @@ describe('a pause of the thread', () => {
   test('does not turn a slowly growing queue into an overload', () => {
     const { state, calls, serve, pass, block } = start()
     calls(800, elastic)
-    pass(7_000, () => calls(state.now % 100 === 0 ? 5 : 4, elastic) && serve(4))
+    pass(7_000, () => calls(state.now % 50 === 0 ? 5 : 4, elastic) && serve(4))
     block(6_000)
     pass(3_000, () => calls(4, elastic) && serve(4))
     expect(state.shed).toHaveLength(0)
