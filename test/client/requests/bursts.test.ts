@@ -3,6 +3,7 @@
 
 import { describe, expect, test } from 'vitest'
 import { limits } from '../../../dist/base/limits.js'
+import { seededRandom } from '../../../dist/base/random.js'
 import { overloadWaitingMax } from '../../../dist/client/requests/window/send-window.js'
 import { elastic, get, isSent, start } from './virtual-window.js'
 
@@ -78,20 +79,26 @@ describe('a burst', () => {
   })
 
   test.each([
-    ['two steps', 2, 0],
-    ['eight steps', 8, 0],
-    ['a delay between their steps', 3, 30],
-  ])('is sent whole if its items have %s', (_name, steps, delayMs) => {
-    const { state, calls, serve, pass } = start()
-    calls(1_500, elastic)
-    let followUps = (steps - 1) * 1_500
-    pass(steps * 7_500 + 1_000, () => {
-      serve(2)
-      if (state.now <= 10_000 + delayMs || followUps === 0) return
-      calls(2, elastic)
-      followUps -= 2
-    })
-    expect([state.sent.length, state.shed.length]).toEqual([steps * 1_500, 0])
+    [2, 0],
+    [8, 0],
+    [2, 200],
+    [8, 200],
+  ])('is sent whole if its items have %i steps, %i ms apart on average', (steps, delayMs) => {
+    for (const seed of [1, 2]) {
+      const { state, call, calls, serve, pass } = start()
+      const random = seededRandom(seed)
+      const stepOf = new Map(calls(1_500, elastic).map((request) => [request, 1]))
+      let delayed = []
+      pass(steps * 7_500 + 3_000, () => {
+        const served = state.inFlight.slice(0, Math.floor(random() * 5))
+        serve(served.length)
+        for (const step of served.map((request) => stepOf.get(request) + 1))
+          if (step <= steps) delayed.push({ step, at: state.now - Math.log(1 - random()) * delayMs })
+        for (const { step, at } of delayed) if (at <= state.now) stepOf.set(call(elastic), step)
+        delayed = delayed.filter(({ at }) => at > state.now)
+      })
+      expect([state.sent.length, state.shed.length], `seed ${seed}`).toEqual([steps * 1_500, 0])
+    }
   })
 
   test("is sent whole if its items' second step is in a bucket that gets fewer turns", () => {

@@ -26,6 +26,7 @@ export class Backlog {
   /** True from a refusal on arrival until the queue is short again. No timeout is extended meanwhile. */
   isOverloaded = false
   private refusedAt: Millis = Number.NEGATIVE_INFINITY
+  /** How many more calls can join without a new peak. */
   private belowPeak = 0
   private peakAt: Millis = 0
   private drainedAt: Millis = 0
@@ -58,7 +59,8 @@ export class Backlog {
       this.belowPeak = Math.max(0, this.belowPeak - 1)
       return
     } else this.grownMs += Math.min(provenMs, tickedAt - this.peakTick)
-    this.belowPeak = 0
+    // The size fluctuates by about this much if items do other work between their steps.
+    this.belowPeak = Math.floor(Math.sqrt(this.calls.size))
     this.peakAt = call.joinedAt
     this.peakTick = tickedAt
   }
