@@ -115,3 +115,15 @@ test.each([
   expect((await cluster.bucket('notes').get('key')).values).toEqual([1, 2])
   expect(warnings).toEqual([])
 })
+
+test('a put that replaces a counter, map or set logs no warning, and a later sibling still does', async () => {
+  const { cluster, warnings } = await open()
+  const shop = cluster.bucket('shop')
+  await shop.counter('stock').add(3)
+  await shop.map('ann').put({ city: 'Oslo' })
+  await shop.set('online').add('ann')
+  for (const key of ['stock', 'ann', 'online']) await shop.put(key, 0)
+  expect(warnings).toEqual([])
+  await shop.put('stock', 1)
+  expect(warnings).toEqual([expect.stringContaining('added a sibling in bucket shop')])
+})
