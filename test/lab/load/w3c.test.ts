@@ -79,3 +79,9 @@ test.each([
 ])('the file %j is not taken for a log', async (text, expected) => {
   expect((await read(text)).requests).toEqual(expected)
 })
+
+test('header= selects an ordinary table below leftover directives, unless it names a directive', async () => {
+  const table = `${directives}cs-uri-stem,sc-bytes\n/a,10\n/b,20\n`
+  expect((await read(table, { header: 4 })).requests).toEqual(['get /a 10', 'get /b 20'])
+  expect((await read(log, { header: 3 })).requests).toEqual(requests)
+})

@@ -46,6 +46,8 @@ export class W3cReader {
     const lines = sampleRows(sample, layout)
     const found = lines.find((row) => fieldsDirective.test(textOf(row)))
     if (found === undefined) return undefined
+    // A table that was converted from a log may have kept the directives above its header.
+    if (lines.some((row) => row.line === options.header && !directive.test(textOf(row)))) return undefined
     const names = namesIn(textOf(found)) as string[]
     // The format has only tabs and spaces, but a spreadsheet saves a log with its own separator.
     const separator = options.separator ?? (/[,;]/.exec(textOf(found))?.[0] as Separator)
