@@ -1,6 +1,7 @@
 // Runs one seed of the simulation of processes: the unchanged library in a holder and several application
-// processes, which call its public API while faults strike. The processes open the cluster, work under faults,
-// and read everything once the cluster has recovered. They then work without faults, and read it again.
+// processes, which call its public API while faults strike. The processes open the cluster, work under
+// faults, and read everything once the cluster has recovered. They then work without faults, and read it
+// again.
 //
 // To add a fault, name it in plan.ts and inject it in nemesis.ts. To add a call or a check, extend a file in
 // workloads/. If the library needs more of Node.js, add it to system/environment.ts.
