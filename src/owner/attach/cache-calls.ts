@@ -112,7 +112,8 @@ export class CacheCallRunner {
     const { endsAt, timeoutMs, isElastic } = call.deadline
     // The caller has given up, and a later change may have taken another route.
     if (now() >= endsAt) return declined
-    const { tables, entries, keys, name } = context
+    const { tables, entries, changes, keys, name } = context
+    const scoped = { tables, entries, changes, scopeSlots: call.scopeSlots }
     const stored = keys.identify(keyOf(call.text))
     const given = call.entry.length === 0 ? undefined : entryOf(call.entry)
     const entry = given && (call.renumbers ? renumbered(given, tables.invalidations.last) : given)
@@ -122,7 +123,7 @@ export class CacheCallRunner {
     if (isBusy && !this.queue.has(name, call.text)) return declined
     const deadline = new ChangeDeadline({ timeoutMs, isTimeoutElastic: isElastic }, endsAt - timeoutMs)
     const apply = () =>
-      entry ? setKey(context, stored, entry, deadline) : removeKey(context, stored, deadline, call.isRare)
+      entry ? setKey(scoped, stored, entry, deadline) : removeKey(scoped, stored, deadline, call.isRare)
     const applied = this.queue.run(name, call.text, { isDelete: entry === undefined, deadline, apply })
     if (!(applied instanceof Promise)) return resultOf(applied)
     return this.whilePending(

@@ -50,6 +50,8 @@ export interface ChangeCall extends KeyCall {
   readonly entry: Uint8Array
   /** For a set, false if the client has already learned of the invalidations that precede it. */
   readonly renumbers: boolean
+  /** The invalidation slots of the cache and of the namespaces that contain the key. */
+  readonly scopeSlots: readonly number[]
   /** For a delete, true if the key is usually missing. */
   readonly isRare: boolean
   /** It is read when the call is sent, because an elastic deadline moves while the call waits. */
@@ -87,6 +89,8 @@ export function writeCall(writer: Writer, call: CacheCall): void {
   if (call.type === 'store') return writeLease(writer, call.lease)
   writer.f64(call.deadline.endsAt)
   writer.f64(call.deadline.timeoutMs)
+  writer.varint(call.scopeSlots.length)
+  for (const slot of call.scopeSlots) writer.u32(slot)
 }
 
 function flagsOf(call: CacheCall): number {
@@ -115,7 +119,9 @@ export function readCall(reader: Reader): CacheCall {
     return { type, cache, text, entry, lease, isOutcome: first, releases: second, removesOutcome: third }
   }
   const deadline = { endsAt: reader.f64(), timeoutMs: reader.f64(), isElastic: third }
-  return { type, cache, text, entry, deadline, renumbers: first, isRare: second }
+  const scopeSlots: number[] = []
+  for (let left = reader.count(4); left > 0; left--) scopeSlots.push(reader.u32())
+  return { type, cache, text, entry, deadline, scopeSlots, renumbers: first, isRare: second }
 }
 
 export function writeResult(writer: Writer, result: CallResult): void {

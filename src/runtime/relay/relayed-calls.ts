@@ -1,8 +1,9 @@
 // Carries the cache calls of a client that cannot map the memory. The holder runs each of them as one of its
 // own threads would (owner/attach/cache-calls.ts), which takes one round trip and usually wakes no node.
 //
-// Invariants: the holder receives the calls and the messages about its tables in the order in which they were
-// made. Calls wait for the batch in flight and then leave together, which bounds the holder's work per turn.
+// Invariants: the holder receives the changes and the messages about its tables in the order in which they
+// were made. Calls wait for the batch in flight and then leave together, which bounds the holder's work per
+// turn.
 
 import { Reader, viewOf, Writer } from '../../base/bytes.js'
 import { limits } from '../../base/limits.js'
@@ -21,10 +22,8 @@ import type { RelayToHolder } from './messages.js'
 import type { RelayedLeases } from './relayed-leases.js'
 
 const batchBytesMax = 256 * 1024
-/**
- * A message that waits behind calls may send this many batches ahead, so that it rarely waits for a reply.
- */
-const batchesMax = 2
+/** A full batch, or one that a message waits for, leaves while fewer than this many are in flight. */
+const batchesMax = 4
 /** The holder declines further reads of a batch. The client repeats them as gets (relayed-reads.ts). */
 const resultBytesMax = 1024 * 1024
 
@@ -35,13 +34,38 @@ interface OpenCall {
 
 type Unsent = OpenCall | { readonly message: RelayToHolder }
 
+/** A queue that drops its consumed part from time to time. */
+class Backlog<T> {
+  private items: T[] = []
+  private head = 0
+
+  get size(): number {
+    return this.items.length - this.head
+  }
+
+  get first(): T | undefined {
+    return this.items[this.head]
+  }
+
+  push(item: T): void {
+    this.items.push(item)
+  }
+
+  dropFirst(): void {
+    if (2 * ++this.head < this.items.length) return
+    this.items = this.items.slice(this.head)
+    this.head = 0
+  }
+}
+
 /** The client's side. */
 export class RelayedCalls {
   /** Increases whenever the holder responds. */
   replies = 0
-  private unsent: Unsent[] = []
-  /** The number of entries at the start of `unsent` that have been sent. */
-  private head = 0
+  private readonly unsent = new Backlog<Unsent>()
+  /** The reads and stores that pass a burst of changes, which they need not wait for. */
+  private readonly passing = new Backlog<OpenCall>()
+  private unsentChanges = 0
   private unsentMessages = 0
   private readonly sent = new Map<number, OpenCall>()
   private lastSent = 0
@@ -56,54 +80,65 @@ export class RelayedCalls {
   ) {}
 
   get isAwaiting(): boolean {
-    return this.sent.size > 0 || this.head < this.unsent.length
+    return this.sent.size + this.unsent.size + this.passing.size > 0
   }
 
   /** The result is `declined` once the holder is gone. The call may then have taken effect. */
   send(call: CacheCall): Promise<CallResult> {
     if (this.isHeld) return Promise.resolve(declined)
-    if (this.head === this.unsent.length) queueMicrotask(this.flush)
-    return new Promise((resolve) => this.unsent.push({ call, resolve }))
+    const { unsent, passing } = this
+    const passes = call.type !== 'change' && this.unsentChanges >= limits.turnMessagesMax
+    const backlog = passes ? passing : unsent
+    if (backlog.size % limits.turnMessagesMax === 0) queueMicrotask(this.flush)
+    if (call.type === 'change') this.unsentChanges++
+    return new Promise((resolve) => backlog.push({ call, resolve }))
   }
 
-  /** Sends a message after all earlier calls. */
+  /** Sends a message after all earlier changes. */
   postInOrder(message: RelayToHolder): void {
-    if (this.head === this.unsent.length) return this.post(message)
+    if (this.unsent.size === 0) return this.post(message)
     this.unsent.push({ message })
     this.unsentMessages++
     this.flush()
   }
 
   private readonly flush = (): void => {
-    for (let next = this.unsent[this.head]; next !== undefined; next = this.unsent[this.head]) {
-      if ('message' in next) {
-        this.head++
+    const { unsent, passing } = this
+    for (let next = unsent.first; next !== undefined || passing.size > 0; next = unsent.first) {
+      if (next !== undefined && 'message' in next) {
+        unsent.dropFirst()
         this.unsentMessages--
         this.post(next.message)
       } else if (this.hasRoom) this.sendBatch()
       else break
     }
-    if (2 * this.head < this.unsent.length) return
-    this.unsent = this.unsent.slice(this.head)
-    this.head = 0
   }
 
   private get hasRoom(): boolean {
-    return this.batches < (this.unsentMessages > 0 ? batchesMax : 1)
+    const isPressing = this.unsentMessages > 0 || this.unsent.size >= limits.turnMessagesMax
+    return this.batches < (isPressing ? batchesMax : 1)
   }
 
   private sendBatch(): void {
-    const { batch, unsent } = this
-    batch.shrink(2 * batchBytesMax)
-    for (let count = 0; count < limits.turnMessagesMax && batch.length < batchBytesMax; count++) {
-      const next = unsent[this.head]
+    const { batch } = this
+    batch.shrink(4 * batchBytesMax)
+    this.addToBatch(this.passing)
+    this.addToBatch(this.unsent)
+    this.batches++
+    this.post({ type: 'relay-calls', bytes: viewOf(batch.bytes, 0, batch.length) })
+  }
+
+  private addToBatch(backlog: Backlog<Unsent>): void {
+    const { batch } = this
+    const end = batch.length + batchBytesMax
+    for (let count = 0; count < limits.turnMessagesMax && batch.length < end; count++) {
+      const next = backlog.first
       if (next === undefined || 'message' in next) break
-      this.head++
+      backlog.dropFirst()
+      if (next.call.type === 'change') this.unsentChanges--
       this.sent.set(++this.lastSent, next)
       writeCall(batch, next.call)
     }
-    this.batches++
-    this.post({ type: 'relay-calls', bytes: viewOf(batch.bytes, 0, batch.length) })
   }
 
   receive(results: Uint8Array): void {
@@ -131,13 +166,12 @@ export class RelayedCalls {
   /** Declines the calls that have not been sent, and all later ones, because the holder is shutting down. */
   hold(): void {
     this.isHeld = true
-    const unsent = this.unsent.slice(this.head)
-    this.unsent = []
-    this.head = 0
-    this.unsentMessages = 0
-    for (const next of unsent) {
-      if ('message' in next) this.post(next.message)
-      else next.resolve(declined)
+    for (const backlog of [this.passing, this.unsent]) {
+      for (let next = backlog.first; next !== undefined; next = backlog.first) {
+        backlog.dropFirst()
+        if ('message' in next) this.post(next.message)
+        else next.resolve(declined)
+      }
     }
   }
 

@@ -121,9 +121,9 @@ test('a pause of the thread is excused, and with the default timeout so is a que
   expect(await Promise.all(paused)).toEqual(['done', 'done'])
 
   let steps = 0
-  const progress = () => Math.min(20, ++steps)
+  const progress = () => Math.min(8, ++steps)
   await expect(fixed(1).wait(never, 'the holder', { progress })).rejects.toThrow('the holder did not respond')
-  expect(steps).toBeLessThan(20)
+  expect(steps).toBeLessThan(8)
   await expect(elastic(5).wait(never, 'the holder', { progress })).rejects.toMatchObject({ code: 'deadline' })
-  expect(steps).toBeGreaterThan(20)
+  expect(steps).toBeGreaterThan(8)
 })

@@ -124,6 +124,17 @@ test("a burst in a kept cache takes only a part of the holder's window, and does
   expect((await cache.getMany(keys)).filter(Boolean)).toEqual([])
 })
 
+test('a set that waits in the holder does not outlive a later clear of its namespace', async () => {
+  const { cluster, cache } = await open()
+  const { tables, keys } = cluster.cache('pages').namespace('shop').context
+  // A load of the key has stopped while it was storing its value.
+  const stopped = tables.leases.take(keys.identify(keys.storedKey('a')).leaseKey, 60_000)
+  tables.leases.beginStoring(stopped, 60_000, 100)
+  const shop = cache.namespace('shop')
+  await Promise.all([shop.set('a', 1), shop.clear()])
+  expect(await shop.get('a')).toBeUndefined()
+})
+
 test('a change that the holder receives after its deadline has no effect', async () => {
   const { cluster, port, cache } = await open()
   const { changes } = cache.context
@@ -143,7 +154,7 @@ test('a client whose calls are malformed loses only its own connection', async (
   const { cluster, port } = await open()
   port.postMessage({
     type: 'relay-calls',
-    bytes: Buffer.from([2, 0, 1, 97, 1, 97, 1, 0, ...Buffer.alloc(16, 0x7f)]),
+    bytes: Buffer.from([2, 0, 1, 97, 1, 97, 1, 0, ...Buffer.alloc(16, 0x7f), 0]),
   })
   await new Promise((resolve) => port.once('close', resolve))
   expect(await (await attachRelayed(cluster)).client.cache('pages').get('warm')).toBe(0)

@@ -41,8 +41,17 @@ test('every kind of call and result arrives unchanged', async () => {
     { ...read(text), terms },
     { ...read(text), isOutcome: true },
     { type: 'store', cache: 'a', text, entry, lease, isOutcome: false, releases: true, removesOutcome: true },
-    { type: 'change', cache: 'b', text, entry, deadline, renumbers: true, isRare: false },
-    { type: 'change', cache: 'b', text, entry: noBytes, deadline, renumbers: false, isRare: true },
+    { type: 'change', cache: 'b', text, entry, deadline, scopeSlots: [3], renumbers: true, isRare: false },
+    {
+      type: 'change',
+      cache: 'b',
+      text,
+      entry: noBytes,
+      deadline,
+      scopeSlots: [3, 70_000],
+      renumbers: false,
+      isRare: true,
+    },
   ]
   const results = [
     { type: 'found', entry, lease },
@@ -60,20 +69,22 @@ test('every kind of call and result arrives unchanged', async () => {
   expect(released).toEqual([])
 })
 
-test('a burst leaves one batch at a time, and an invalidation keeps its place in it', async () => {
+test('a burst leaves a few batches at a time, which a read passes and an invalidation does not', async () => {
   const { client, posted, seen, deliver } = connect()
-  const count = 3 * limits.turnMessagesMax
-  for (let at = 0; at < count; at++) void client.send(read(`${at}`))
+  const deadline = { endsAt: 0, timeoutMs: 1, isElastic: false }
+  const remove = (text: string) =>
+    client.send({ ...read(text), type: 'change', entry: noBytes, deadline, scopeSlots: [] })
+  const count = 10 * limits.turnMessagesMax
+  for (let at = 0; at < count; at++) void remove(`${at}`)
   await Promise.resolve()
-  expect(posted).toHaveLength(1)
+  expect(posted).toHaveLength(4)
   client.postInOrder({ type: 'relay-invalidate' })
-  void client.send(read('last'))
+  void remove('last')
+  void client.send(read('read'))
   while (client.isAwaiting) await deliver()
-  expect(seen.slice(count - 1).map(({ text, type }) => text ?? type)).toEqual([
-    `${count - 1}`,
-    'relay-invalidate',
-    'last',
-  ])
+  const order = seen.map(({ text, type }) => text ?? type)
+  expect(order.indexOf('read')).toBe(4 * limits.turnMessagesMax)
+  expect(order.slice(count)).toEqual([`${count - 1}`, 'relay-invalidate', 'last'])
 })
 
 test('a call that waits in the holder delays no later one', async () => {

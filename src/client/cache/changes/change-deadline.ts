@@ -10,12 +10,10 @@ import { limits } from '../../../base/limits.js'
 import { timeLeft } from '../../../base/retry.js'
 import type { Millis } from '../../../base/units.js'
 import { now, threadClock } from '../../../runtime/threads/clock.js'
-import { within } from '../../../runtime/threads/within.js'
+import { waitChecks } from './wait-checks.js'
 
 /** How long after the deadline a change may take to make the key's old value unreadable. */
 export const fenceMsMax: Millis = 1_000
-/** How often a wait looks for progress, and for a pause of this thread. */
-const checkEveryMs: Millis = 1_000
 /** Until a change has lost this much time, its request may still use an elastic timeout of its own. */
 const lostMsMax: Millis = 250
 
@@ -59,8 +57,8 @@ export class ChangeDeadline {
   }
 
   /** Notes that the change has advanced in a queue. */
-  noteProgress(): void {
-    this.moveTo(now() + this.timeoutMs)
+  noteProgress(at: Millis = now()): void {
+    this.moveTo(at + this.timeoutMs)
   }
 
   private moveTo(time: Millis): void {
@@ -97,24 +95,39 @@ export class ChangeDeadline {
   }
 
   /** Resolves like `work`, or fails at the deadline. `subject` names what has not responded. */
-  async wait<R>(work: Promise<R>, subject: string, { progress, extraMs = 0 }: WaitOptions = {}): Promise<R> {
+  wait<R>(work: Promise<R>, subject: string, { progress, extraMs = 0 }: WaitOptions = {}): Promise<R> {
     this.isDelayed = true
-    const boxed = work.then((result) => ({ result }))
-    for (let seen = progress?.(); ; ) {
-      const ms = Math.min(checkEveryMs, timeLeft(threadClock, this.endsAt + extraMs))
-      const startedAt = now()
-      const ended = await within(boxed, { ms })
-      // A timer that is this late may have been delayed from the start, and runs before the socket is read.
-      if (now() - startedAt > ms + lostMsMax) this.excuse(now() - startedAt)
-      if (seen !== progress?.()) this.noteProgress()
+    const startedAt = now()
+    let seen = progress?.()
+    const update = (at: Millis) => {
+      this.excuse(waitChecks.pausedMs(startedAt, at), at)
+      if (seen !== progress?.()) this.noteProgress(at)
       seen = progress?.()
-      if (ended !== undefined) return ended.result
-      if (now() >= this.endsAt + extraMs) throw this.error(subject)
     }
+    return new Promise((resolve, reject) => {
+      const wait = {
+        check: (at: Millis) => {
+          update(at)
+          return at < this.endsAt + extraMs ? this.endsAt + extraMs : void reject(this.error(subject))
+        },
+      }
+      waitChecks.add(wait, this.endsAt + extraMs)
+      work.then(
+        (result) => {
+          update(now())
+          waitChecks.remove(wait)
+          resolve(result)
+        },
+        (error: unknown) => {
+          waitChecks.remove(wait)
+          reject(error)
+        },
+      )
+    })
   }
 
   /** Only the longest pause is excused, so that the calls of a busy thread still end. */
-  private excuse(pauseMs: Millis, endedAt: Millis = now()): void {
+  private excuse(pauseMs: Millis, endedAt: Millis): void {
     if (pauseMs <= this.excusedMs) return
     this.endsAt += pauseMs - this.excusedMs
     this.latestEnd += pauseMs - this.excusedMs

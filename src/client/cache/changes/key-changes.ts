@@ -46,13 +46,13 @@ export function setKey(
  * Returns undefined if the holder runs no changes for this thread, and resolves to it if the holder declines.
  */
 function askHolder(
-  { entries: { holder } }: ChangeContext,
+  { entries: { holder }, scopeSlots }: ChangeContext,
   call: Pick<ChangeCall, 'text' | 'renumbers' | 'isRare'> & { readonly deadline: ChangeDeadline },
   entry: Uint8Array,
 ): Promise<boolean | undefined> | undefined {
   if (!holder?.isUsable) return undefined
   const waits = { progress: holder.progress, extraMs: fenceMsMax }
-  return call.deadline.wait(holder.change(call, entry), 'the holder process', waits)
+  return call.deadline.wait(holder.change({ ...call, scopeSlots }, entry), 'the holder process', waits)
 }
 
 function setHere(

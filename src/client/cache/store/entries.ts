@@ -86,7 +86,7 @@ export class Entries {
     this.outcomePath = new WritePath(core, outcomes)
     this.prefix = `${name}\0`
     const { caches } = core.current
-    this.holder = caches.relayedCalls && new HolderCalls(caches.relayedCalls, caches, name, values)
+    this.holder = caches.relayedCalls && new HolderCalls(caches.relayedCalls, caches, name, this.valuePath)
   }
 
   /** The invalidations of the current nodes, against which entries are checked. */

@@ -10,10 +10,10 @@ import { setImmediate } from '../../../runtime/threads/clock.js'
 import type { Lease } from '../../../runtime/threads/leases.js'
 import { errorOfFailure } from '../../attach/failures.js'
 import type { Failure } from '../../attach/handle.js'
-import type { ClusterBucket } from '../../bucket/bucket.js'
 import { holder } from '../thread/circuit-breaker.js'
 import type { CacheTables } from '../thread/tables.js'
 import { CacheEntry, missingEntry } from './entry.js'
+import type { WritePath } from './write-path.js'
 
 /** A lease that a read has taken. The key had no outcome, and no entry but this one, which was not fresh. */
 export interface Grant {
@@ -32,12 +32,12 @@ export class HolderCalls {
     private readonly calls: RelayedCalls,
     private readonly tables: CacheTables,
     private readonly cache: string,
-    private readonly values: ClusterBucket<Uint8Array>,
+    private readonly path: WritePath,
   ) {}
 
   /** False between holders, and while the holder has yet to store the cache's new options. */
   get isUsable(): boolean {
-    return !this.tables.isDetached && !this.tables.holdsWrites(this.values.name)
+    return !this.tables.isDetached && !this.tables.holdsWrites(this.path.bucket.name)
   }
 
   /** Returns a number that changes whenever the holder responds. */
@@ -82,8 +82,9 @@ export class HolderCalls {
    * undefined if that is known already. A result whose lease has ended counts as stored.
    */
   store(fields: Fields<StoreCall>, { bytes }: CacheEntry): Promise<boolean> | undefined {
-    const isKept = this.values.properties.durability !== 'memory' && !fields.isOutcome
+    const isKept = this.path.bucket.properties.durability !== 'memory' && !fields.isOutcome
     if (isKept || !this.isUsable || this.tables.breaker.isOpen(holder)) return undefined
+    if (!fields.isOutcome) this.path.warnIfTooLarge(bytes.length)
     const sent = this.calls.send({ type: 'store', cache: this.cache, entry: bytes, ...fields })
     return sent.then(({ type }) => type !== 'declined')
   }
@@ -92,6 +93,7 @@ export class HolderCalls {
    * Runs a set, or a delete if `entry` is empty. Resolves to whether the key existed, unless it is declined.
    */
   async change(fields: Fields<ChangeCall>, entry: Uint8Array): Promise<boolean | undefined> {
+    this.path.warnIfTooLarge(entry.length)
     const result = await this.calls.send({ type: 'change', cache: this.cache, entry, ...fields })
     if (result.type === 'failed')
       throw errorOfFailure(JSON.parse(Buffer.from(result.failure).toString()) as Failure)

@@ -42,7 +42,7 @@ export class WritePath {
   ): FrontWrite {
     const { front, bucket } = this
     const { caches, meter } = this.core.current
-    if (value !== undefined && value.length > shareBytesMin) this.warnIfTooLarge(value.length)
+    if (value !== undefined) this.warnIfTooLarge(value.length)
     if (front === undefined || caches.holdsWrites(bucket.name)) return 'declined'
     const { internalKeys } = bucket
     internalKeys.prepare(key)
@@ -66,7 +66,8 @@ export class WritePath {
   }
 
   /** The key's node drops such an entry (runtime/node-objects.ts). */
-  private warnIfTooLarge(bytes: number): void {
+  warnIfTooLarge(bytes: number): void {
+    if (bytes <= shareBytesMin) return
     const { name, properties } = this.bucket
     const { caches, observed } = this.core.current
     if (!properties.memory || !this.isMemoryOnly || caches.warned.has(name)) return
