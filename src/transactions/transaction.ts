@@ -180,7 +180,7 @@ export class Transaction {
     const turn = tries === 1 ? call.admission?.enter() : undefined
     if (turn !== undefined)
       await this.wait(turn, 'its turn').catch((error: unknown) => Promise.reject(new Thrown(error)))
-    if (!this.isWriter && !(await this.becomeWriter(keys, versions))) return undefined
+    if (!this.isWriter && !(await this.becomeWriter(keys, versions, decision.writes))) return undefined
     if (!(await this.lockRest(keys, versions, decision.writes))) return undefined
     call.note?.('all keys are locked')
     if (!(await this.commit(keys, versions, decision.writes, readAt))) return undefined
@@ -188,14 +188,16 @@ export class Transaction {
     return outcome
   }
 
-  /** Lets earlier writers of contended keys go first. Returns false if they have changed the keys. */
-  private async becomeWriter(keys: readonly Key[], versions: Versions): Promise<boolean> {
+  /** Lets earlier writers of contended keys go first. Returns false if the function must run again. */
+  private async becomeWriter(keys: readonly Key[], versions: Versions, writes: Writes): Promise<boolean> {
     const { waitlist, transactions } = this
     this.isWriter = true
     if (waitlist?.isContested !== true) return true
     await waitlist.waitUntilFirst(() => !this.isOver())
     this.triedAt = transactions.ports.now()
     if (this.isOver()) throw new Thrown(this.failure('while it waited for earlier writers', undefined))
+    // The wait must not use up a `ttl`, which started when the function returned.
+    for (const [key, value] of writes) if (key !== this.receipt && value?.expires) return false
     const current = await this.readAll(keys, (key) => transactions.keys.read(key, this.call.deadline))
     return this.areSame(keys, versions, current)
   }

@@ -2,6 +2,7 @@
 // nothing pass it, and calls that write wait for it.
 
 import { once } from 'node:events'
+import { setTimeout } from 'node:timers/promises'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { conflicts } from '../support/conflict-modes.js'
 import { openShared } from './helpers.js'
@@ -101,4 +102,38 @@ test('an update that is aborted in the waitlist writes nothing, and the next one
   controller.abort()
   release()
   expect([await aborted, (await next).value]).toEqual(['aborted', 1])
+})
+
+const ttl = 3_600_000
+test.each([
+  ['an update', (key: string) => update(key, increment, { ttl })],
+  [
+    'a transaction',
+    (key: string) => cluster.update([[rows, key]], (_, { expiring }) => [expiring(1, { ttl })]),
+  ],
+])('the ttl of %s starts after its wait in the waitlist', async (name, write) => {
+  const key = `ttl of ${name}`
+  const { release, untilQueued } = contend()
+  const written = write(key)
+  await untilQueued()
+  await setTimeout(100)
+  const releasedAt = Date.now()
+  release()
+  await written
+  expect((await rows.get(key)).expiresAt).toBeGreaterThan(releasedAt + ttl - 50)
+})
+
+test.each([
+  ['an update', update],
+  ['a transaction', transact],
+])('%s does not build on a value that has expired while it waited', async (name, write) => {
+  const key = `expired for ${name}`
+  await rows.put(key, 10, { ttl: 200 })
+  const { release, untilQueued } = contend()
+  const written = write(key, increment)
+  await untilQueued()
+  await vi.waitFor(async () => expect((await rows.get(key)).value).toBeUndefined(), 30_000)
+  release()
+  await written
+  expect((await rows.get(key)).value).toBe(1)
 })

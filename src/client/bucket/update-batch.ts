@@ -10,7 +10,7 @@ import type { Millis } from '../../base/units.js'
 import { ClientPut, type Put, type PutFailed } from '../../core/protocol/write.js'
 import type { Context } from '../../core/versions/object.js'
 import { contextOf } from '../../core/versions/read.js'
-import { now } from '../../runtime/threads/clock.js'
+import { now, wall } from '../../runtime/threads/clock.js'
 import { isSameVersion } from '../../transactions/exact-keys.js'
 import type { ContextToken, KeyInput } from '../api/api.js'
 import { traced } from '../cluster/diagnostics.js'
@@ -156,13 +156,16 @@ class UpdateBatch {
         if (steps.length > 0) break
         return this.setAside(update)
       }
-      const step = this.stepOf(update, outcome, input)
+      let step = this.stepOf(update, outcome, input)
       if (steps.length === 0 && step.isWrite && !this.hasTurn && this.waitlist.isContested) {
         await this.joinWaitlist()
         if (!this.hasUpdates()) return
         const current = this.readShared() ?? (await this.readByMessages())
-        if (update.isSettled || !isSameVersion(base.object, current.object))
+        const hasExpired = update.triesLeft > 0 && hasInputExpired(outcome)
+        if (update.isSettled || hasExpired || !isSameVersion(base.object, current.object))
           return this.hasUpdates() ? this.round(current) : undefined
+        // The wait must not use up the `ttl` of the write.
+        step = this.stepOf(update, outcome, input)
       }
       const isUnchecked = steps.length === 0 && !step.isWrite
       if (isUnchecked && base.mayBeStale && !(await this.confirm(base))) return
@@ -302,6 +305,10 @@ class UpdateBatch {
     const { writes } = this.first
     return readForWrite(writes.core, this.updates, writes.bucket.properties, writes.locate(userKey))
   }
+}
+
+function hasInputExpired(outcome: Step['outcome']): boolean {
+  return 'inputExpiry' in outcome && outcome.inputExpiry !== 0 && outcome.inputExpiry <= wall()
 }
 
 function versionOf({ object, fastest }: FoundObject): Version {
