@@ -4,7 +4,7 @@
 import type { Random } from '../../../base/random.js'
 import type { Client, Disturbance, History } from './history.js'
 import { type Operation, type Plan, pick } from './plan.js'
-import { keyName, type Step, type Workload } from './workloads/workload.js'
+import { type Action, keyName, type Step, type Workload } from './workloads/workload.js'
 
 interface Context {
   readonly plan: Plan
@@ -47,6 +47,7 @@ async function repeat(operation: Operation, client: Client, context: Context): P
   // A long operation usually repeats one action, as a loop in an application does.
   const repeated = random() < (calls > 5 ? 0.75 : 0.1) ? pick(random, workload.actions) : undefined
   const gapMs = shape === 'burst' || calls === 1 ? 0 : pick(random, [0, 0, 3, calls > 5 ? 8 : 40])
+  const readsBack = shape === 'chain' && random() < 0.6
   const started: unknown[] = []
   // Beside a fault, each call of a chain may take its whole timeout.
   const stopAt = thread.system.now + plan.stormMs
@@ -54,17 +55,19 @@ async function repeat(operation: Operation, client: Client, context: Context): P
     const action = repeated ?? pick(random, workload.actions)
     started.push(action(stepOf(shape === 'burst' ? `burst-${index}-${count}` : key)))
     if (shape === 'chain') await started.at(-1)
+    if (readsBack && isOpen(client)) await workload.read(stepOf(key))
     if (gapMs > 0) await thread.sleep(random() * gapMs)
   }
   await Promise.all(started)
   // A later write would hide the loss of this one.
-  if (shape !== 'burst' && random() < 0.7 && isOpen(client)) await workload.read(stepOf(key))
+  if (shape === 'pipeline' && isOpen(client)) await workload.read(stepOf(key))
 }
 
 async function sweep(operation: Operation, client: Client, context: Context): Promise<void> {
   const { plan, workload, random } = context
   const { calls, valueBytes } = operation
-  const actions = Array.from({ length: pick(random, [1, 1, 2]) }, () => pick(random, workload.actions))
+  const draw = () => (random() < 0.5 ? (workload.actions[0] as Action) : pick(random, workload.actions))
+  const actions = Array.from({ length: pick(random, [1, 2]) }, draw)
   const visit = async (_: unknown, count: number) => {
     const key = keyName((operation.key + count) % plan.keys)
     for (const action of [...actions, workload.read])

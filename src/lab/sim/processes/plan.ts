@@ -22,6 +22,7 @@ const faultWeights = {
   'change-ring': 2,
 }
 export type FaultKind = keyof typeof faultWeights | 'busy-client'
+export const faultKinds = [...Object.keys(faultWeights), 'busy-client'] as readonly FaultKind[]
 
 /** How often a seed chooses each workload. */
 const workloadWeights = {
@@ -35,12 +36,16 @@ const workloadWeights = {
   locks: 1,
 }
 export type WorkloadName = keyof typeof workloadWeights
+export const workloadNames = Object.keys(workloadWeights) as readonly WorkloadName[]
 
 /**
  * A `chain` awaits each of its calls for one key, and a `pipeline` does not. A `burst` makes all of its calls
  * at once, each for a new key. A `sweep` runs one short chain for many of the usual keys at once.
  */
 export type Shape = 'chain' | 'pipeline' | 'burst' | 'sweep'
+
+/** Faults strike during the storm. The aftermath starts when the cluster has recovered. */
+export type Phase = 'storm' | 'aftermath'
 
 export interface Fault {
   readonly index: number
@@ -53,7 +58,8 @@ export interface Fault {
 
 export interface Operation {
   readonly index: number
-  /** From `stormMs` on, this does not include the time that the cluster needs to recover. */
+  readonly phase: Phase
+  /** The time since the start of the phase. */
   readonly at: Millis
   readonly client: number
   readonly workload: WorkloadName
@@ -90,7 +96,7 @@ export interface Selection {
 
 const MiB = 2 ** 20
 const stormMs: Millis = 4_000
-export const aftermathMs: Millis = 600
+const aftermathMs: Millis = 600
 const operationCallsMax = 300
 const operationBytesMax = 2 * MiB
 
@@ -119,9 +125,9 @@ export function planOf(seed: number, selection: Selection = {}): Plan {
     ...pick(random, [{}, {}, {}, { timeout: 1_000 }, { timeout: 2_500 }]),
     ...(random() < 0.08 && { routing: 'server' }),
   }
-  const socketShare = pick(random, [0, 0.4, 0.4, 0.6])
-  const clients = Array.from({ length: pick(random, [2, 3, 3]) }, (_, at) => ({
-    usesSocket: random() < socketShare,
+  // Each letter is a process with shared memory, or one that uses the socket.
+  const clients = Array.from(pick(random, ['mm', 'mmm', 'ms', 'sm', 'msm', 'sms', 'ss']), (kind, at) => ({
+    usesSocket: kind === 's',
     isPrevious: at === seed % 2,
   }))
   const setting = {
@@ -130,7 +136,7 @@ export function planOf(seed: number, selection: Selection = {}): Plan {
     options,
     clients,
     diskMs: pick(random, [0.3, 0.3, 2, 8]),
-    keys: pick(random, [3, 12, 32]),
+    keys: pick(random, [3, 12, 12, 24]),
     workloads: choose(random, workloadWeights, pick(random, [1, 1, 1, 2, 3])),
     faults: faultsOf(seededRandom(seed, 3), clients.length),
   }
@@ -147,27 +153,30 @@ function faultsOf(random: Random, clients: number): Fault[] {
   const faults: Fault[] = []
   const add = (at: Millis, kind: FaultKind, ms: Millis, target = random()) =>
     faults.push({ index: faults.length, at: Math.round(at), kind, ms: Math.round(ms), target })
+  const msMax = pick(random, [900, 2_500, 2_500, 5_000, 16_000])
   // A thread that is busy stays so until the other faults have ended, and `ms` is the length of one task.
-  const taskMs = random() < 0.2 ? pick(random, [30, 200, 500]) : 0
+  const taskMs = random() < (msMax > 5_000 ? 0.5 : 0.15) ? pick(random, [30, 300, 500]) : 0
   for (let client = 0; client < clients && taskMs > 0; client++)
     if (random() < 0.7) add(0, 'busy-client', taskMs, (client + 0.5) / clients)
   if (random() < 0.06) return faults
   const kinds = choose(random, faultWeights, pick(random, [1, 1, 2, 2, 4]))
-  const gapMs = pick(random, [1_500, 4_000, 8_000])
-  const msMax = pick(random, [900, 2_500, 2_500, 5_000, 16_000])
+  const gapMs = pick(random, [1_500, 5_000, 12_000])
   for (let at = 400 + random() * 1_000; at < stormMs; at += random() * gapMs)
     add(at, pick(random, kinds), msMax * (0.4 + 0.6 * random()))
   return faults
 }
 
 function operationsOf(random: Random, plan: Omit<Plan, 'operations'>): Operation[] {
-  const sizes = [8, 8, 8, 8, 8, ...[2_000, 30_000, 300_000].filter(() => random() < 0.4)]
+  const larger = pick(random, [[], [2_000], [2_000, 30_000], [300_000], [2_000, 300_000]])
   const shapes = (['chain', 'pipeline', 'burst'] as const).filter(() => random() < 0.7)
-  const draw = (at: Millis, shape: Shape, calls: number, valueBytes = pick(random, sizes)) => {
+  const all: Omit<Operation, 'index'>[] = []
+  const add = (phase: Phase, at: Millis, shape: Shape, calls: number, largerShare: number) => {
+    const valueBytes = random() < largerShare ? (pick(random, larger) ?? 8) : 8
     const workload = pick(random, plan.workloads)
     // Most calls of a memory-only cache send no message, so a run can afford more of them.
-    const scale = workload === 'cache' ? 4 : 1
-    return {
+    const scale = workload === 'cache' ? 3 : 1
+    all.push({
+      phase,
       at: Math.round(at * 10) / 10,
       client: randomBelow(random, plan.clients.length),
       workload,
@@ -175,28 +184,38 @@ function operationsOf(random: Random, plan: Omit<Plan, 'operations'>): Operation
       calls: Math.min(calls, operationCallsMax * scale, Math.floor((operationBytesMax * scale) / valueBytes)),
       key: randomBelow(random, plan.keys),
       valueBytes,
+    })
+  }
+  const addLong = (phase: Phase, at: Millis) => {
+    const shape = pick(random, shapes) ?? 'sweep'
+    const calls = { chain: [60, 600], pipeline: [40, 400], burst: [200, 1_000], sweep: [plan.keys] }[shape]
+    add(phase, at, shape, Math.ceil(pick(random, calls) * (0.5 + 0.5 * random())), 0.2)
+  }
+  const gapMs = pick(random, [80, 300, 1_000])
+  for (const [phase, ms] of [['storm', stormMs] as const, ['aftermath', aftermathMs] as const]) {
+    for (let at = 0; at < ms; at += random() * gapMs) {
+      const shape = random() < 0.35 ? pick(random, shapes) : undefined
+      add(phase, at, shape ?? 'chain', shape === undefined ? 1 : 2 + randomBelow(random, 3), 0.2)
     }
+    add(phase, random() * aftermathMs, 'sweep', plan.keys, 0)
   }
-  const all: Omit<Operation, 'index'>[] = []
-  const gapMs = pick(random, [60, 150, 400])
-  for (let at = 0; at < stormMs + aftermathMs; at += random() * gapMs) {
-    const shape = random() < 0.35 && shapes.length > 0 ? pick(random, shapes) : undefined
-    all.push(shape === undefined ? draw(at, 'chain', 1) : draw(at, shape, 2 + randomBelow(random, 3)))
-  }
-  // A sweep is sure to meet the node that a fault has hit.
-  const sweepGapMs = pick(random, [Number.POSITIVE_INFINITY, 600, 1_500])
-  for (let at = random() * sweepGapMs; at < stormMs + aftermathMs; at += random() * sweepGapMs)
-    all.push(draw(at, 'sweep', 1 + randomBelow(random, plan.keys)))
   // Some applications load their data when they start.
-  if (random() < 0.2) all.push(draw(0, 'burst', 1_000, 8))
-  // Long operations are expensive, so there are only a few, and most of them meet a fault.
+  if (random() < 0.25) add('storm', 0, 'burst', 1_000, 0)
+  if (random() < 0.2) addLong('aftermath', 0)
+  // Sweeps and long operations are expensive, so they are spent on the faults.
   const faults = plan.faults.filter(({ kind }) => kind !== 'busy-client')
-  for (let count = shapes.length === 0 ? 0 : randomBelow(random, 4); count > 0; count--) {
-    const fault = random() < 0.8 ? pick(random, faults) : undefined
-    const at = fault ? fault.at + pick(random, [-5, 5, 100, 1_500]) * random() : random() * stormMs * 1.1
-    const shape = pick(random, shapes)
-    const calls = pick(random, shape === 'burst' ? [200, 1_500] : [40, 120, 500])
-    all.push(draw(at, shape, Math.ceil(calls * (0.5 + 0.5 * random()))))
+  const near = () => {
+    const { at, ms, kind } = pick(random, faults) ?? { at: 0, ms: stormMs, kind: 'pause-' }
+    const spanMs = kind.startsWith('pause-') ? ms : 500
+    const offsets = [-5 * random(), 100 * random(), spanMs * random(), spanMs - 1_000 * random()]
+    return Math.max(0, at + pick(random, offsets))
   }
-  return all.sort((a, b) => a.at - b.at).map((operation, index) => ({ ...operation, index }))
+  for (let count = pick(random, [1, 2, 4]); count > 0; count--) {
+    // Several processes sweep the same keys in quick succession.
+    for (let left = 1 + randomBelow(random, 3), at = near(); left > 0; left--, at += 60 * random())
+      add('storm', at, 'sweep', plan.keys, 0.3)
+  }
+  for (let count = randomBelow(random, 4); count > 0; count--) addLong('storm', near())
+  const inOrder = all.sort((a, b) => Number(b.phase === 'storm') - Number(a.phase === 'storm') || a.at - b.at)
+  return inOrder.map((operation, index) => ({ ...operation, index }))
 }

@@ -16,7 +16,7 @@ import { Clients, type Programs } from './clients.js'
 import { type Client, describe, History, recoveryMs } from './history.js'
 import { Nemesis } from './nemesis.js'
 import { perform } from './perform.js'
-import { aftermathMs, type Operation, type Plan, planOf, type Selection, type WorkloadName } from './plan.js'
+import { type Operation, type Phase, type Plan, planOf, type Selection, type WorkloadName } from './plan.js'
 import { loadProgram } from './system/load-program.js'
 import { System } from './system/system.js'
 import type { Workload } from './workloads/workload.js'
@@ -124,8 +124,8 @@ class Run {
     await this.until('the cluster does not open', () => clients.areAllOpen || clients.failedOpens.length > 0)
     if (!clients.areAllOpen) return false
     nemesis.start()
-    if (!(await this.work(0, plan.stormMs)) || !(await this.audit())) return false
-    return (await this.work(plan.stormMs, aftermathMs)) && this.audit()
+    if (!(await this.work('storm')) || !(await this.audit())) return false
+    return (await this.work('aftermath')) && this.audit()
   }
 
   /** Waits for the cluster to recover, and lets every process read its state. */
@@ -149,20 +149,20 @@ class Run {
     return false
   }
 
-  /** Performs the operations of one period of the plan, and waits for them. */
-  private work(from: Millis, ms: Millis): Promise<boolean> {
+  /** Performs the operations of one phase of the plan, and waits for them. */
+  private work(phase: Phase): Promise<boolean> {
     const { system, plan, history } = this
-    const end = system.now + ms
+    const operations = plan.operations.filter((operation) => operation.phase === phase)
+    let waiting = operations.length
     const start = (operation: Operation) => {
+      waiting--
       const workload = this.workloads.get(operation.workload) as Workload
       const random = seededRandom(plan.seed, 1_000 + operation.index)
       const context = { plan, history, workload, random }
       this.launch(this.clients.slots[operation.client], (client) => perform(operation, client, context))
     }
-    for (const operation of plan.operations)
-      if (operation.at >= from && operation.at < from + ms)
-        system.timeline.schedule(operation.at - from, () => start(operation))
-    return this.until('a call never settles', () => system.now >= end && this.running === 0)
+    for (const operation of operations) system.timeline.schedule(operation.at, () => start(operation))
+    return this.until('a call never settles', () => waiting === 0 && this.running === 0)
   }
 
   private launch(client: Client | undefined, work: (client: Client) => Promise<void>): void {

@@ -20,8 +20,8 @@ export interface Syntax {
 
 const sharedValues = /^(ArrowFunction|Function|Class|Binary|Unary)Expression$|Literal$/
 const sharedCalls = /^(\/\*.*?\*\/ )?(Symbol|Symbol\.for|require)\(/
-/** Statements that change a class or the bundle's imports and exports, which all threads share. */
-const sharedStatements = /\.prototype\b|\bexports\b|^[\w$]+ = __toESM\(/
+/** Statements that change a class or the bundle's exports, which all threads share. */
+const sharedStatements = /\.prototype\b|\bexports\b/
 
 /**
  * Returns the body of a function that evaluates the bundle, and returns `initialize`, `save` and `restore`.
@@ -35,9 +35,11 @@ export function withSwappedState(code: string, statements: readonly Syntax[]): s
   for (const statement of statements) {
     const { type, kind, declarations } = statement
     if (declarations === undefined) {
-      once.push(textOf(statement))
-      if (!type.endsWith('Declaration') && !sharedStatements.test(textOf(statement)))
-        perThread.push(textOf(statement))
+      const text = textOf(statement)
+      const assigned = /^([\w$]+) = /.exec(text)?.[1]
+      const isShared = assigned === undefined ? sharedStatements.test(text) : !mutable.includes(assigned)
+      once.push(text)
+      if (!type.endsWith('Declaration') && !isShared) perThread.push(text)
       continue
     }
     for (const { id, init } of declarations) {

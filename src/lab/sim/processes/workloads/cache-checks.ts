@@ -16,14 +16,13 @@ export interface CacheFacts {
   readonly tagOf: (key: string) => string | undefined
   /** The size of each value, by ID. */
   readonly bytes: Map<number, number>
-  /** The `ttl` of the values that have their own. */
+  /** For how long the values with a `ttl` of their own may be served. */
   readonly ttls: Map<number, Millis>
   readonly loads: Map<Call, { readonly caller: Call; readonly fails: boolean; readonly returnedAt: Millis }>
 }
 
 /** The default `ttl`, less its jitter. */
 const freshMsMin: Millis = 54_000
-/** An expired value can pass for a fresh one if the thread blocks for more than a second. */
 const expirySlackMs: Millis = 50
 const entryOverheadBytes = 200
 
@@ -103,7 +102,10 @@ function checkRetention(
     if (write === undefined || !history.isCalm(read) || read.endedAt > write.startedAt + freshMsMin) continue
     const isBefore = (call: Call) =>
       write.name === 'set' ? precedes(call, write) : call.outcome === 'ok' && call.end < write.start
-    if (removals.some((call) => call.start < read.end && !isBefore(call))) continue
+    // A `set` revokes a load before it has stored its own value.
+    const rivals =
+      write.name === 'set' ? removals : [...removals, ...stored.filter(({ name }) => name === 'set')]
+    if (rivals.some((call) => call.start < read.end && !isBefore(call))) continue
     if (losses.some(({ from }) => from > write.startedAt && from < read.endedAt)) continue
     fail('a cache loses an entry without a reason', write, read)
   }

@@ -22,6 +22,7 @@ import {
 const loaderFailure = 'the loader fails'
 const loaderMsMax: Millis = 400
 const shortTtlMs: Millis = 200
+const staleMs: Millis = 2_000
 const readMsMax: Millis = 2_000
 /** A call may also wait five seconds for the loader of a blocked thread, and for two other loaders. */
 const loadMsMax: Millis = 2 * readMsMax + 5_000 + 2 * loaderMsMax
@@ -43,6 +44,7 @@ export class CacheWorkload implements Workload {
       ...(keep === 'restart' && { keep }),
       ...pick(random, [{}, {}, {}, { memory: 2 ** 20 }, { memory: 8 * 2 ** 20 }]),
       ...(random() < 0.15 && { values: 'shared' }),
+      ...(plan.seed % 5 === 2 && { stale: staleMs }),
     }
     const tags = pick(random, [0, 1, 3])
     this.facts = {
@@ -102,7 +104,7 @@ export class CacheWorkload implements Workload {
 
   private set(step: Step, ttl?: Millis): Promise<Call> {
     const value = this.newValue(step)
-    if (ttl !== undefined) this.facts.ttls.set(value.id, ttl)
+    if (ttl !== undefined) this.facts.ttls.set(value.id, ttl + (this.settings.stale ?? 0))
     const options = { ...this.tagsOf(step.key), ...(ttl !== undefined && { ttl }) }
     return this.call(step, 'set', (cache) => cache.set(step.key, value, options), {
       ...change,
@@ -114,12 +116,13 @@ export class CacheWorkload implements Workload {
     const tag = this.facts.tagOf(step.key) ?? 'unused'
     const how = pick(step.random, ['gone', undefined] as const)
     const request = { ...change, key: tag }
-    return this.call(step, 'invalidate', (cache) => cache.invalidate(tag, how), request)
+    const name = how === undefined && this.settings.stale !== undefined ? 'markStale' : 'invalidate'
+    return this.call(step, name, (cache) => cache.invalidate(tag, how), request)
   }
 
   private clear(step: Step): Promise<Call> {
     const request = { ...change, key: everyKey }
-    return this.call(step, 'clear', (cache) => cache.clear(), request)
+    return this.call(step, 'clear', (cache) => cache.clear('gone'), request)
   }
 
   /** A load counts as a write at the moment when its loader starts, which is when it reads the database. */

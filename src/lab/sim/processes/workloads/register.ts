@@ -12,7 +12,7 @@ export function precedes(first: Call, second: Call): boolean {
   if (first.end < second.start) return true
   if (first.client !== second.client || first.start >= second.start) return false
   // Loaders are outside the order of a thread's calls, and a removal of many keys may affect later writes.
-  return second.name !== 'load' && !/^(load|clear|invalidate)$/.test(first.name)
+  return second.name !== 'load' && !/^(load|clear|invalidate|markStale)$/.test(first.name)
 }
 
 export interface RegisterRules {
@@ -24,7 +24,10 @@ export interface RegisterRules {
 
 export function checkRegister(calls: readonly Call[], rules: RegisterRules, fail: Fail): void {
   const writes = calls.filter(({ writes }) => writes !== undefined)
-  const replacing = writes.filter(({ outcome, name }) => outcome === 'ok' && name !== 'load').reverse()
+  // A load replaces nothing, and a stale value may still be served.
+  const replacing = writes
+    .filter(({ outcome, name }) => outcome === 'ok' && !/^(load|markStale)$/.test(name))
+    .reverse()
   for (const read of calls) {
     const id = read.found?.[0]
     if (id === undefined || (id === nothing && rules.isCache)) continue

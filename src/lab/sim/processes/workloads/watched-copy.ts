@@ -65,6 +65,8 @@ export class WatchedCopy {
     for (const key of this.keys) {
       const { ids, cause } = this.copy.get(key) ?? { cause: 'no event' }
       const stored = await this.read(key)
+      if (stored === '' && cause.startsWith('put'))
+        return `${thread.name} last saw a ${cause} for the missing ${key}`
       if (ids !== stored)
         return `${thread.name} has [${ids}] for ${this.bucket.name} ${key} after ${cause}, instead of [${stored}]`
     }

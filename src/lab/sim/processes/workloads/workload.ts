@@ -19,7 +19,7 @@ export type Action = (step: Step) => Promise<unknown>
 export interface Workload {
   /** The options that the seed has chosen, for the trace. */
   readonly settings: object
-  /** An action appears once for each unit of its weight. */
+  /** An action appears once for each unit of its weight. The first one is the basic write. */
   readonly actions: readonly Action[]
   /** Limits the length of operations, where the check or the feature cannot take long ones. */
   readonly callsMax?: Readonly<Partial<Record<Shape, number>>>

@@ -1,7 +1,7 @@
 // The table of the workloads that a plan can name.
 
 import { seededRandom } from '../../../../base/random.js'
-import type { WorkloadName } from '../plan.js'
+import { type WorkloadName, workloadNames } from '../plan.js'
 import { BucketWorkload } from './bucket.js'
 import { CacheWorkload } from './cache.js'
 import { CounterWorkload } from './counters.js'
@@ -22,6 +22,6 @@ const workloads: Record<WorkloadName, (context: WorkloadContext) => Workload> = 
 }
 
 export function createWorkload(name: WorkloadName, run: Omit<WorkloadContext, 'space' | 'random'>): Workload {
-  const random = seededRandom(run.plan.seed, 100 + Object.keys(workloads).indexOf(name))
+  const random = seededRandom(run.plan.seed, 100 + workloadNames.indexOf(name))
   return workloads[name]({ ...run, space: name, random })
 }

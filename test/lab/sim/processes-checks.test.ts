@@ -1,0 +1,89 @@
+// The checks of the simulation of processes accept legal histories, and reject those that break a guarantee.
+
+import { describe, expect, it } from 'vitest'
+import { checkCalls } from '../../../dist/lab/sim/processes/check-calls.js'
+import { History } from '../../../dist/lab/sim/processes/history.js'
+import { checkCache } from '../../../dist/lab/sim/processes/workloads/cache-checks.js'
+
+const [ann, bob] = [0, 1].map(() => ({ thread: { isDead: false }, leftAt: Number.POSITIVE_INFINITY }))
+
+function call(client, name, start, end, more = {}) {
+  const times = { start, end, startedAt: start, endedAt: end, pausedMs: 0 }
+  return { client, space: 'cache', name, key: 'k', outcome: 'ok', ...times, ...more }
+}
+const set = (client, id, start, end, more = {}) => call(client, 'set', start, end, { writes: id, ...more })
+const get = (id, start) => call(bob, 'get', start, start + 1, { found: [id] })
+const failure = (code) => ({ outcome: 'refused', error: Object.assign(new Error(code), { code }) })
+const fault = (kind, from, until, isMild = false) => ({ kind, from, until, isMild })
+
+function broken(calls, disturbances = [], options = {}) {
+  const history = new History(() => {})
+  history.calls.push(...calls)
+  history.disturbances.push(...disturbances)
+  const checks = new Set()
+  const fail = (check) => void checks.add(check)
+  const facts = { roomBytes: 1e6, tagOf() {}, bytes: new Map(), ttls: new Map(), loads: new Map() }
+  checkCalls(history, { options }, fail)
+  checkCache({ history, space: 'cache', fail }, facts)
+  return [...checks]
+}
+
+describe('a read', () => {
+  it('may return either of two concurrent writes of different threads', () => {
+    for (const id of [1, 2]) expect(broken([set(ann, 1, 1, 4), set(bob, 2, 2, 3), get(id, 5)])).toEqual([])
+  })
+
+  it('must not return a value that a completed write has replaced', () => {
+    const writes = [set(ann, 1, 1, 2), set(bob, 2, 3, 6)]
+    expect(broken([...writes, get(1, 4)])).toEqual([])
+    expect(broken([...writes, get(1, 7)])).toEqual(['a read is older than a write'])
+  })
+
+  it('must not return the first of two unawaited writes of one thread', () => {
+    const calls = [set(ann, 1, 1, 4), set(ann, 2, 2, 3), get(1, 5)]
+    expect(broken(calls)).toEqual(['writes take effect out of call order'])
+  })
+
+  it('may return an indeterminate write at any later time, but never a refused one', () => {
+    const history = (outcome) => [
+      set(ann, 1, 1, 2, { ...failure('deadline'), outcome }),
+      set(ann, 2, 3, 4),
+      get(1, 5),
+    ]
+    const faults = [fault('kill-node', 0, 0)]
+    expect(broken(history('indeterminate'), faults)).toEqual([])
+    expect(broken(history('refused'), faults)).toEqual(['a refused write is seen'])
+  })
+
+  it('may miss beside a fault, but not after the recovery', () => {
+    const faults = [fault('pause-node', 100, 2_000)]
+    expect(broken([set(ann, 1, 1, 2), get(0, 500)], faults)).toEqual([])
+    expect(broken([set(ann, 1, 1, 2), get(0, 9_000)], faults)).toEqual([
+      'a cache loses an entry without a reason',
+    ])
+  })
+})
+
+describe('a call', () => {
+  it('must keep a fixed timeout, apart from the pauses of its own thread', () => {
+    const options = { timeout: 1_000 }
+    expect(broken([set(ann, 1, 0, 3_000)], [], options)).toEqual(['a call exceeds its bound'])
+    expect(broken([set(ann, 1, 0, 3_000, { pausedMs: 2_500 })], [], options)).toEqual([])
+  })
+
+  it('may outlast the default timeout only while its queue drains', () => {
+    expect(broken([set(ann, 2, 1, 8_000)])).toEqual(['a call exceeds its bound'])
+    expect(broken([set(ann, 1, 0, 4_000), set(ann, 2, 1, 8_000)])).toEqual([])
+  })
+
+  it('must not outlast hanging nodes, however busy its thread is', () => {
+    const calls = [set(ann, 1, 0, 12_000, { pausedMs: 11_000 })]
+    expect(broken(calls, [fault('pause-nodes', 0, 12_000)])).toEqual(['a call waits for nodes that hang'])
+  })
+
+  it('may fail beside a severe fault, but not beside a mild one', () => {
+    const calls = [set(ann, 1, 10, 20, failure('overloaded'))]
+    expect(broken(calls, [fault('pause-nodes', 0, 6_000)])).toEqual([])
+    expect(broken(calls, [fault('hand-over', 0, 500, true)])).toEqual(['a call fails without a reason'])
+  })
+})

@@ -1,0 +1,32 @@
+// Runs the real client in several simulated processes. `ringspun sim --processes` runs any other seeds, and
+// `--seeds N --shrink` shows why one fails.
+
+import { describe, expect, it } from 'vitest'
+import { faultKinds, planOf, workloadNames } from '../../../dist/lab/sim/processes/plan.js'
+import { runProcesses } from '../../../dist/lab/sim/processes/run-processes.js'
+
+/** Cheap seeds that together have every workload and every kind of fault. */
+const seeds = [3, 4, 6, 17, 29, 63, 73, 89, 95, 110, 119, 137, 151, 160, 167, 168, 174, 175, 181, 187]
+
+describe.runIf(process.platform === 'linux')('the simulation of processes', () => {
+  it.each(seeds)('seed %i keeps every guarantee', async (seed) => {
+    const { violations, outcomes } = await runProcesses(seed)
+    expect(violations, `ringspun sim --processes --seeds ${seed}`).toEqual([])
+    expect(outcomes.ok).toBeGreaterThan(50)
+  })
+
+  it('the fixed seeds cover every workload and every kind of fault', () => {
+    const plans = seeds.map((seed) => planOf(seed))
+    expect(new Set(plans.flatMap(({ workloads }) => workloads))).toEqual(new Set(workloadNames))
+    expect(new Set(plans.flatMap(({ faults }) => faults.map(({ kind }) => kind)))).toEqual(
+      new Set(faultKinds),
+    )
+  })
+
+  it('a seed has the same history after another seed has run', async () => {
+    const [seed, other] = seeds
+    const first = await runProcesses(seed, { trace: true })
+    expect((await runProcesses(other)).digest).not.toBe(first.digest)
+    expect(await runProcesses(seed, { trace: true })).toEqual(first)
+  })
+})
