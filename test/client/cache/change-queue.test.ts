@@ -62,6 +62,17 @@ test('a change that has waited behind a long but successful one gets its whole t
   await Promise.all(calls)
 })
 
+test('a delete is applied although its thread keeps calling set and delete in turn', async () => {
+  const { applied, call, next } = open()
+  void call('set 0')
+  for (let round = 1; round <= 2; round++) {
+    for (const name of ['set', 'delete']) void call(`${name} ${round}`)
+    ;(await next()).resolve()
+    await expect.poll(() => applied.length, { interval: 1 }).toBe(round + 1)
+  }
+  expect(applied).toEqual(['set 0', 'set 1', 'delete 1'])
+})
+
 test('a change that fails does not fail the next one, but fails the calls that it has superseded', async () => {
   const { call, next } = open()
   const outcomes = Promise.allSettled(['set 1', 'delete 2', 'set 3', 'set 4'].map((name) => call(name)))
@@ -107,6 +118,7 @@ test('a request gets what the earlier steps have left of the timeout', async () 
   block(300)
   expect(await timeoutOf(lateFixed)).toBeLessThanOrEqual(59_700)
   expect(await timeoutOf(lateElastic)).toBeLessThanOrEqual(59_700)
+  expect(await lateElastic.request(async (timeout) => timeout, true)).toBeLessThanOrEqual(59_700)
   lateElastic.noteProgress()
   expect(await timeoutOf(lateElastic)).toBeUndefined()
 })

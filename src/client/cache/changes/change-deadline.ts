@@ -40,6 +40,8 @@ export class ChangeDeadline {
   private excusedMs: Millis = 0
   private excusedAt: Millis = 0
   private isDelayed = false
+  /** Requests that wait are then no sign of a burst, because the key's node may hang. */
+  private followsFailure = false
 
   constructor(
     { timeoutMs, isTimeoutElastic }: Timeouts,
@@ -76,6 +78,7 @@ export class ChangeDeadline {
     if (previous.excusedAt > this.begunAt) this.excuse(previous.excusedMs, previous.excusedAt)
     if (isMoving) this.noteProgress()
     else this.isDelayed = true
+    this.followsFailure = !isMoving
   }
 
   /**
@@ -84,7 +87,8 @@ export class ChangeDeadline {
    */
   async request<R>(send: (timeout: Millis | undefined) => Promise<R>, isInBurst = false): Promise<R> {
     const leftMs = timeLeft(threadClock, this.endsAt)
-    const hasLostTime = this.isDelayed && !isInBurst && this.timeoutMs - leftMs > lostMsMax
+    const hasLostTime =
+      this.isDelayed && (this.followsFailure || !isInBurst) && this.timeoutMs - leftMs > lostMsMax
     if (!this.isElastic || hasLostTime) return send(leftMs)
     try {
       return await send(undefined)

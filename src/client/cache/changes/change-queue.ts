@@ -39,7 +39,10 @@ interface Caller {
   readonly deadline: ChangeDeadline
   /** Whether the call before this one was a `set`. */
   readonly followsSet: boolean
-  readonly settle: (outcome: Promise<boolean | undefined>) => void
+  readonly outcome: Promise<boolean | undefined>
+  readonly resolve: (existed: boolean | undefined) => void
+  readonly reject: (error: unknown) => void
+  isTimed?: boolean
 }
 
 /** A change that waits, with the calls that it has superseded. Its own call is the last. */
@@ -47,7 +50,7 @@ interface Step {
   readonly change: KeyChange
   readonly callers: Caller[]
   /** A tier runs in the asynchronous context of the call. */
-  readonly caller: AsyncResource
+  readonly context: AsyncResource
 }
 
 /** The changes of a key that is occupied. */
@@ -79,15 +82,21 @@ export class ChangeQueue {
     return this.waiting.has(`${cache}\0${text}`)
   }
 
+  /** The steps that are waiting form a round, which later calls cannot join, or one kind could starve. */
   private async occupy(key: string, first: KeyChange, applied: Promise<unknown>): Promise<void> {
     const steps: Step[] = []
+    let round: Step[] = []
     this.waiting.set(key, { steps, endsWithSet: !first.isDelete })
+    const hasNext = () => round.length + steps.length > 0
     for (let [change, ended] = [first, applied.then(yes, no)]; ; ) {
-      const { turn } = change
-      const isSuccess = await (turn === undefined ? ended : untilPassable(turn, ended, steps))
-      const step = steps.shift()
-      if (step === undefined) break
-      ended = start(step, change.deadline, isSuccess === true).then(yes, no)
+      const { turn, deadline } = change
+      const isSuccess = await (turn === undefined ? ended : untilPassable(turn, ended, hasNext))
+      if (!hasNext()) break
+      const isMoving = isSuccess === true && !deadline.hasGivenUp
+      if (round.length === 0) round = steps.splice(0)
+      for (const step of round) advance(step, deadline, isMoving)
+      const step = round.shift() as Step
+      ended = start(step).then(yes, no)
       if (turn !== undefined && isSuccess === undefined) turn.passedBy = ended
       change = step.change
     }
@@ -124,11 +133,11 @@ const no = () => false
 async function untilPassable(
   turn: TierTurn,
   ended: Promise<boolean>,
-  steps: readonly Step[],
+  hasNext: () => boolean,
 ): Promise<boolean | undefined> {
   for (;;) {
     const isSuccess = await within(ended, { ms: tierTurnMsMax })
-    if (isSuccess !== undefined || (turn.isInTier && steps.length > 0)) return isSuccess
+    if (isSuccess !== undefined || (turn.isInTier && hasNext())) return isSuccess
   }
 }
 
@@ -137,28 +146,41 @@ function enqueue(line: Line, change: KeyChange): Promise<boolean | undefined> {
   const at = steps.findIndex((step) => step.change.isDelete === change.isDelete)
   const callers = at < 0 ? [] : (steps.splice(at, 1)[0] as Step).callers
   line.endsWithSet = !change.isDelete
-  steps.push({ change, callers, caller: new AsyncResource('ringspun:cache-change') })
-  return new Promise((settle) => callers.push({ deadline: change.deadline, followsSet, settle }))
+  steps.push({ change, callers, context: new AsyncResource('ringspun:cache-change') })
+  let settlers: Pick<Caller, 'resolve' | 'reject'> | undefined
+  const outcome = new Promise<boolean | undefined>((resolve, reject) => {
+    settlers = { resolve, reject }
+  })
+  callers.push({
+    deadline: change.deadline,
+    followsSet,
+    outcome,
+    ...(settlers as NonNullable<typeof settlers>),
+  })
+  return outcome
 }
 
-/** `previous` is the deadline of the change before this step. */
-function start(
-  { change, callers, caller }: Step,
-  previous: ChangeDeadline,
-  isSuccess: boolean,
-): Promise<unknown> {
-  const hasTier = change.turn !== undefined
-  const isMoving = isSuccess && !previous.hasGivenUp
-  for (const { deadline } of callers) {
-    if (hasTier) deadline.restart()
-    else deadline.follow(previous, isMoving)
+/**
+ * Updates the deadlines of a step's calls when a change before it has ended. A superseded call has an earlier
+ * deadline than the change that is applied, and so needs its own timer, unless an elastic one has just moved.
+ */
+function advance({ change, callers }: Step, previous: ChangeDeadline, isMoving: boolean): void {
+  for (const caller of callers) {
+    const { deadline } = caller
+    if (change.turn !== undefined) deadline.restart()
+    else {
+      deadline.follow(previous, isMoving)
+      if (deadline === change.deadline || caller.isTimed || (isMoving && deadline.isElastic)) continue
+      caller.isTimed = true
+      deadline.wait(caller.outcome, 'the store', { extraMs: fenceMsMax }).catch(caller.reject)
+    }
   }
-  const applied = caller.runInAsyncScope(async () => change.apply())
-  for (const { deadline, followsSet, settle } of callers) {
-    const endsInTime = hasTier || deadline === change.deadline || (isMoving && deadline.isElastic)
-    const outcome = endsInTime ? applied : deadline.wait(applied, 'the store', { extraMs: fenceMsMax })
-    // If deletes share one write, each follows a change of this thread, which tells whether the key existed.
-    settle(callers.length === 1 ? outcome : outcome.then(() => followsSet))
-  }
+}
+
+function start({ change, callers, context }: Step): Promise<unknown> {
+  const applied = context.runInAsyncScope(async () => change.apply())
+  // If deletes share one write, each follows a change of this thread, which tells whether the key existed.
+  for (const { followsSet, resolve, reject } of callers)
+    applied.then((existed) => resolve(callers.length === 1 ? existed : followsSet), reject)
   return applied
 }

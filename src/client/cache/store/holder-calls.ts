@@ -4,6 +4,7 @@
 // Invariant: a lease that a read has taken is claimed by a load or released within one turn of the event
 // loop.
 
+import { limits } from '../../../base/limits.js'
 import type { ChangeCall, LeaseTerms, StoreCall } from '../../../runtime/relay/call-codec.js'
 import type { RelayedCalls } from '../../../runtime/relay/relayed-calls.js'
 import { setImmediate } from '../../../runtime/threads/clock.js'
@@ -86,7 +87,10 @@ export class HolderCalls {
     if (isKept || !this.isUsable || this.tables.breaker.isOpen(holder)) return undefined
     if (!fields.isOutcome) this.path.warnIfTooLarge(bytes.length)
     const sent = this.calls.send({ type: 'store', cache: this.cache, entry: bytes, ...fields })
-    return sent.then(({ type }) => type !== 'declined')
+    return sent.then(({ type }) => {
+      if (type === 'yes' && !fields.isOutcome) this.path.countWrite()
+      return type !== 'declined'
+    })
   }
 
   /**
@@ -97,6 +101,11 @@ export class HolderCalls {
     const result = await this.calls.send({ type: 'change', cache: this.cache, entry, ...fields })
     if (result.type === 'failed')
       throw errorOfFailure(JSON.parse(Buffer.from(result.failure).toString()) as Failure)
-    return result.type === 'declined' ? undefined : result.type === 'yes'
+    if (result.type === 'declined') return undefined
+    // The holder counts the writes that take a message.
+    const isInFront =
+      this.path.bucket.properties.durability === 'memory' && entry.length < limits.frontLogBytesMax
+    if (isInFront && !(fields.isRare && result.type === 'no')) this.path.countWrite()
+    return result.type === 'yes'
   }
 }

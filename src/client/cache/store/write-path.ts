@@ -19,6 +19,9 @@ const shareBytesMin = limits.bucketMemoryMin / limits.nodesMax
 const sending = new Map<number, number>()
 
 export class WritePath {
+  /** True if the holder writes for a socket client, which counts its writes to the front itself. */
+  isForClient = false
+
   constructor(
     private readonly core: ClusterCore,
     readonly bucket: ClusterBucket<Uint8Array>,
@@ -41,7 +44,7 @@ export class WritePath {
     mayWrite?: () => boolean,
   ): FrontWrite {
     const { front, bucket } = this
-    const { caches, meter } = this.core.current
+    const { caches } = this.core.current
     if (value !== undefined) this.warnIfTooLarge(value.length)
     if (front === undefined || caches.holdsWrites(bucket.name)) return 'declined'
     const { internalKeys } = bucket
@@ -52,9 +55,13 @@ export class WritePath {
       return front.accepts(words.hash) ? 'too-large' : 'declined'
     // Another thread may reopen the cache with `keep: 'restart'` at any moment.
     const result = front.write(words, value, expires, () => this.isMemoryOnly && mayWrite?.() !== false)
-    if (result === 'stored') meter.countWrite(internalKeys.counts)
+    if (result === 'stored' && !this.isForClient) this.countWrite()
     if (value !== undefined) pace.charge(value.length)
     return result
+  }
+
+  countWrite(): void {
+    this.core.current.meter.countWrite(this.bucket.internalKeys.counts)
   }
 
   /** Whether a write of this size goes to the front, at once or when there is room. */
