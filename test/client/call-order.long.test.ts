@@ -1,12 +1,11 @@
-// Tests call order under faults, and with random sequences of writes whose results are compared with the same
-// calls awaited one by one.
+// Tests call order with random sequences of writes, whose results are compared with the same calls awaited
+// one by one. The simulation of processes tests it under faults.
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
 import { seededRandom } from '../../dist/base/random.js'
 import type { Bucket, RingspunError } from '../../dist/index.js'
 import { seeds } from '../support/runs.js'
-import { openShared, openSmall } from './helpers.js'
+import { openShared } from './helpers.js'
 
 const lastWins = { conflicts: 'last-write-wins' } as const
 const patient = { timeout: 60_000 }
@@ -74,21 +73,4 @@ describe.each([
     const [awaited, unawaited] = await bucket.getMany([`awaited ${seed}`, `unawaited ${seed}`])
     expect(unawaited?.values).toEqual(awaited?.values)
   })
-})
-
-test('the value never goes backward while nodes are killed', async () => {
-  const own = await openSmall({ ...lastWins, nodes: 4 })
-  const bucket = own.bucket<number>('killed')
-  const puts: Promise<unknown>[] = []
-  let seen = -1
-  for (let burst = 0; burst < 30; burst++) {
-    for (let at = 0; at < 100; at++) puts.push(bucket.put('k', puts.length, patient).catch(() => {}))
-    if (burst === 10) own.faults.kill(1)
-    const { value = -1 } = await bucket.get('k', { ...patient, r: 3 }).catch(() => ({ value: seen }))
-    expect(value).toBeGreaterThanOrEqual(seen)
-    seen = value
-    await sleep(1)
-  }
-  await Promise.all([...puts, bucket.put('k', 3_000, patient)])
-  expect((await bucket.get('k', patient)).value).toBe(3_000)
 })

@@ -1,5 +1,5 @@
-// Runs random schedules of loads and invalidations on four threads. For half of the seeds, the values are
-// constantly being refreshed. RINGSPUN_RUNS=3 runs about twenty thousand schedules.
+// Runs random schedules of loads and invalidations on four threads. The values are constantly being
+// refreshed, which the simulation of processes does not do. RINGSPUN_RUNS=3 runs ten thousand schedules.
 
 import { expect, test } from 'vitest'
 import { runs, seeds } from '../../support/runs.js'
@@ -8,10 +8,10 @@ import { race } from './races.js'
 
 const schedules = runs(400)
 
-test.each(seeds(1, 6))(
+test.each(seeds(1, 3))(
   'no call returns a value that was invalidated before the call started (seed %i)',
   async (seed) => {
-    const { faults, loads } = await race(await openSmall(), schedules, seed, seed % 2 === 0)
+    const { faults, loads } = await race(await openSmall(), schedules, seed, true)
     expect(faults).toEqual([])
     expect(loads).toBeGreaterThan(schedules)
   },
