@@ -53,7 +53,8 @@ export interface Call extends Request {
 }
 
 export interface Disturbance {
-  readonly kind: FaultKind | 'overload'
+  /** In an `upgrade`, a holder of one release has replaced one of the other. */
+  readonly kind: FaultKind | 'overload' | 'upgrade'
   readonly from: Millis
   until: Millis
   /** Whether calls must succeed nevertheless. */

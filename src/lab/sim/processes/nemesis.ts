@@ -10,6 +10,8 @@ import type { Process, Thread } from './system/thread.js'
 
 /** With the default timeout, no call may fail because of a pause of up to this length. */
 const mildPauseMsMax: Millis = 1_000
+/** For this long before a holder exits, it may already have stopped serving. */
+const shutdownMs: Millis = 500
 const pollMs: Millis = 100
 
 type Holder = Process & { readonly cluster: LocalCluster }
@@ -41,6 +43,20 @@ export class Nemesis {
         else if (this.holder !== undefined) this.disturbHolder(fault, this.holder)
       })
     }
+  }
+
+  /** With two releases, the holder also changes by itself. */
+  watchUpgrades(last = this.holder, lastSeenAt = this.system.now): void {
+    const { holder, system } = this
+    if (holder !== undefined && holder.program !== last?.program)
+      this.history.disturbances.push({
+        kind: 'upgrade',
+        from: lastSeenAt - shutdownMs,
+        until: system.now,
+        isMild: false,
+      })
+    const seenAt = holder === undefined ? lastSeenAt : system.now
+    system.timeline.schedule(pollMs, () => this.watchUpgrades(holder ?? last, seenAt))
   }
 
   private get holder(): Holder | undefined {

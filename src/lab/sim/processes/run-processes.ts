@@ -72,7 +72,7 @@ class Run {
 
   constructor(
     private readonly plan: Plan,
-    programs: Programs,
+    private readonly programs: Programs,
     isTraced: boolean,
   ) {
     const note = (text: string) => {
@@ -124,6 +124,7 @@ class Run {
     await this.until('the cluster does not open', () => clients.areAllOpen || clients.failedOpens.length > 0)
     if (!clients.areAllOpen) return false
     nemesis.start()
+    if (this.programs.previous !== undefined) nemesis.watchUpgrades()
     if (!(await this.work('storm')) || !(await this.audit())) return false
     return (await this.work('aftermath')) && this.audit()
   }

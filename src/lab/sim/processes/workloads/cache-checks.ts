@@ -56,6 +56,8 @@ function mayLoseEntries(
   clears: readonly Call[],
 ): boolean {
   if (isKept) return false
+  // The two releases may have different memory layouts.
+  if (kind === 'upgrade') return true
   if (kind !== 'kill-holder' && kind !== 'hand-over') return false
   // The memory of the last holder survives only in a process that has mapped it.
   const others = history.during(from, until).filter((each) => each.from !== from)
