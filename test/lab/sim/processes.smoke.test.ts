@@ -8,8 +8,14 @@ import { runProcesses } from '../../../dist/lab/sim/processes/run-processes.js'
 /** Cheap seeds that together have every workload and every kind of fault. */
 const seeds = [3, 4, 6, 17, 29, 63, 73, 89, 95, 110, 119, 137, 151, 160, 167, 168, 174, 175, 181, 187]
 
+/**
+ * Seeds that have found a fault. In the first, a cache's superseded `delete` waited beyond its deadline. In
+ * the second, a `set` behind a failed one got another timeout while the nodes hung.
+ */
+const pinned = [30, 177]
+
 describe.runIf(process.platform === 'linux')('the simulation of processes', () => {
-  it.each(seeds)('seed %i keeps every guarantee', async (seed) => {
+  it.each([...seeds, ...pinned])('seed %i keeps every guarantee', async (seed) => {
     const { violations, outcomes } = await runProcesses(seed)
     expect(violations, `ringspun sim --processes --seeds ${seed}`).toEqual([])
     expect(outcomes.ok).toBeGreaterThan(50)
