@@ -29,11 +29,16 @@ export function checkCalls(history: History, plan: Plan, fail: Fail): void {
     }
     if (isLate(call, plan, successes.get(client) ?? [])) fail('a call exceeds its bound', call)
     else if (outlastsHang(call, history)) fail('a call waits for nodes that hang', call)
-    if (error === undefined || call.mayFailWith?.includes(error.code ?? error.message)) continue
+    if (error === undefined || call.mayFailWith?.includes(causeOf(error))) continue
     if (!isErrorCode(error.code ?? ''))
       fail('an error has no documented code', describe(call), `${error.stack}`)
     else if (!isExcused(call, history)) fail('a call fails without a reason', call, error.message)
   }
+}
+
+/** If only the replicas find too many siblings, the put fails as `quorum-lost`, with their details. */
+function causeOf({ code, message, details }: NonNullable<Call['error']>): string {
+  return details?.['siblings'] === undefined ? (code ?? message) : 'too-many-siblings'
 }
 
 /** The default timeout leaves out the time in a queue that the nodes are draining. */
@@ -54,10 +59,15 @@ function outlastsHang(call: Call, history: History): boolean {
   const faults = history.during(call.startedAt, call.endedAt)
   if (faults.some(({ kind, client }) => kind === 'pause-client' && client === call.client)) return false
   if (faults.some(({ kind }) => /^(kill-node|kill-holder|hand-over|change-ring)$/.test(kind))) return false
+  // A holder that resumes responds to a cache's calls, even if its nodes still hang.
+  const resumed = faults.filter(({ kind, until }) => kind === 'pause-holder' && until < call.endedAt)
+  const answeredAt = call.extraMs === undefined ? 0 : Math.max(0, ...resumed.map(({ until }) => until))
   return faults.some(
     ({ kind, from, until }) =>
       (kind === 'pause-nodes' || kind === 'pause-holder') &&
-      Math.min(until, call.endedAt) - Math.max(from, call.startedAt) > limitMs,
+      Math.min(until, call.endedAt) -
+        Math.max(from, call.startedAt, kind === 'pause-nodes' ? answeredAt : 0) >
+        limitMs,
   )
 }
 

@@ -1,6 +1,7 @@
 // Records every call that the simulated applications make, and every period in which a fault disturbs them.
 // The checks see nothing else of a run.
 
+import type { ErrorDetails } from '../../../base/errors.js'
 import { getOrInsert } from '../../../base/maps.js'
 import type { Millis } from '../../../base/units.js'
 import type { AnyCluster } from '../../../client/api/api.js'
@@ -47,7 +48,7 @@ export interface Call extends Request {
   /** For how long the call's own thread was paused meanwhile. */
   pausedMs: Millis
   outcome: 'open' | 'ok' | 'refused' | 'indeterminate'
-  error?: Error & { readonly code?: string }
+  error?: Error & { readonly code?: string; readonly details?: ErrorDetails }
   /** The IDs of the values that a read has returned, or a number that the call has returned. */
   found?: readonly number[] | undefined
 }
