@@ -4,10 +4,11 @@
 //
 // Invariant: all steps of a change share its deadline.
 
-import { type ChangeCall, noBytes } from '../../../runtime/relay/call-codec.js'
+import { type CallResult, type ChangeCall, noBytes } from '../../../runtime/relay/call-codec.js'
 import type { KeyInput } from '../../api/api.js'
 import { type Entries, rethrowUnlessStoreFailure } from '../store/entries.js'
 import type { CacheEntry } from '../store/entry.js'
+import type { HolderCalls } from '../store/holder-calls.js'
 import type { StoredKey } from '../store/key-space.js'
 import type { CacheTables } from '../thread/tables.js'
 import { type ChangeDeadline, fenceMsMax } from './change-deadline.js'
@@ -33,26 +34,35 @@ export function setKey(
   deadline: ChangeDeadline,
   keepsNumber: () => boolean = () => false,
 ): Promise<undefined> | undefined {
-  const here = () => setHere(context, stored, entry, deadline, keepsNumber)
-  const asked = askHolder(
-    context,
-    { text: stored.text, deadline, renumbers: !keepsNumber(), isRare: false },
-    entry.bytes,
+  const { holder } = context.entries
+  if (!holder?.isUsable) return setHere(context, stored, entry, deadline, keepsNumber)
+  const call = callOf(context, holder, stored, entry.bytes, deadline, {
+    renumbers: !keepsNumber(),
+    isRare: false,
+  })
+  return askHolder(holder, call, deadline).then((result) =>
+    holder.existedIn(call, result) === undefined
+      ? setHere(context, stored, entry, deadline, keepsNumber)
+      : undefined,
   )
-  return asked === undefined ? here() : asked.then((result) => (result === undefined ? here() : undefined))
 }
 
-/**
- * Returns undefined if the holder runs no changes for this thread, and resolves to it if the holder declines.
- */
-function askHolder(
-  { entries: { holder }, scopeSlots }: ChangeContext,
-  call: Pick<ChangeCall, 'text' | 'renumbers' | 'isRare'> & { readonly deadline: ChangeDeadline },
+function callOf(
+  { scopeSlots }: ChangeContext,
+  { cache }: HolderCalls,
+  { text }: StoredKey,
   entry: Uint8Array,
-): Promise<boolean | undefined> | undefined {
-  if (!holder?.isUsable) return undefined
-  const waits = { progress: holder.progress, extraMs: fenceMsMax }
-  return call.deadline.wait(holder.change({ ...call, scopeSlots }, entry), 'the holder process', waits)
+  deadline: ChangeDeadline,
+  { renumbers, isRare }: Pick<ChangeCall, 'renumbers' | 'isRare'>,
+): ChangeCall {
+  return { type: 'change', cache, text, entry, deadline, scopeSlots, renumbers, isRare }
+}
+
+function askHolder(holder: HolderCalls, call: ChangeCall, deadline: ChangeDeadline): Promise<CallResult> {
+  return deadline.wait(holder.change(call), 'the holder process', {
+    progress: holder.progress,
+    extraMs: fenceMsMax,
+  })
 }
 
 function setHere(
@@ -95,9 +105,12 @@ export function removeKey(
   deadline: ChangeDeadline,
   isRare = false,
 ): boolean | Promise<boolean> {
-  const here = () => removeHere(context, stored, deadline, isRare)
-  const asked = askHolder(context, { text: stored.text, deadline, renumbers: false, isRare }, noBytes)
-  return asked === undefined ? here() : asked.then((existed) => existed ?? here())
+  const { holder } = context.entries
+  if (!holder?.isUsable) return removeHere(context, stored, deadline, isRare)
+  const call = callOf(context, holder, stored, noBytes, deadline, { renumbers: false, isRare })
+  return askHolder(holder, call, deadline).then(
+    (result) => holder.existedIn(call, result) ?? removeHere(context, stored, deadline, isRare),
+  )
 }
 
 function removeHere(

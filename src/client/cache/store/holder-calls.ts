@@ -5,7 +5,7 @@
 // loop.
 
 import { limits } from '../../../base/limits.js'
-import type { ChangeCall, LeaseTerms, StoreCall } from '../../../runtime/relay/call-codec.js'
+import type { CallResult, ChangeCall, LeaseTerms, StoreCall } from '../../../runtime/relay/call-codec.js'
 import type { RelayedCalls } from '../../../runtime/relay/relayed-calls.js'
 import { setImmediate } from '../../../runtime/threads/clock.js'
 import type { Lease } from '../../../runtime/threads/leases.js'
@@ -22,8 +22,6 @@ export interface Grant {
   readonly entry: CacheEntry | undefined
 }
 
-type Fields<C> = Omit<C, 'type' | 'cache' | 'entry'>
-
 export class HolderCalls {
   /** The grants that no load has claimed yet, by the low word of their lease key. */
   private readonly grants = new Map<number, Grant & { readonly high: number }>()
@@ -32,7 +30,7 @@ export class HolderCalls {
   constructor(
     private readonly calls: RelayedCalls,
     private readonly tables: CacheTables,
-    private readonly cache: string,
+    readonly cache: string,
     private readonly path: WritePath,
   ) {}
 
@@ -82,30 +80,44 @@ export class HolderCalls {
    * Stores the result of a load in the cache front. Resolves to false if that takes a message, and returns
    * undefined if that is known already. A result whose lease has ended counts as stored.
    */
-  store(fields: Fields<StoreCall>, { bytes }: CacheEntry): Promise<boolean> | undefined {
-    const isKept = this.path.bucket.properties.durability !== 'memory' && !fields.isOutcome
+  store(
+    { text, lease, isOutcome, releases, removesOutcome }: Omit<StoreCall, 'type' | 'cache' | 'entry'>,
+    { bytes: entry }: CacheEntry,
+  ): Promise<boolean> | undefined {
+    const isKept = this.path.bucket.properties.durability !== 'memory' && !isOutcome
     if (isKept || !this.isUsable || this.tables.breaker.isOpen(holder)) return undefined
-    if (!fields.isOutcome) this.path.warnIfTooLarge(bytes.length)
-    const sent = this.calls.send({ type: 'store', cache: this.cache, entry: bytes, ...fields })
+    if (!isOutcome) this.path.warnIfTooLarge(entry.length)
+    const sent = this.calls.send({
+      type: 'store',
+      cache: this.cache,
+      text,
+      entry,
+      lease,
+      isOutcome,
+      releases,
+      removesOutcome,
+    })
     return sent.then(({ type }) => {
-      if (type === 'yes' && !fields.isOutcome) this.path.countWrite()
+      if (type === 'yes' && !isOutcome) this.path.countWrite()
       return type !== 'declined'
     })
   }
 
-  /**
-   * Runs a set, or a delete if `entry` is empty. Resolves to whether the key existed, unless it is declined.
-   */
-  async change(fields: Fields<ChangeCall>, entry: Uint8Array): Promise<boolean | undefined> {
-    this.path.warnIfTooLarge(entry.length)
-    const result = await this.calls.send({ type: 'change', cache: this.cache, entry, ...fields })
+  /** Sends a set or delete. Pass the result to `existedIn`. */
+  change(call: ChangeCall): Promise<CallResult> {
+    this.path.warnIfTooLarge(call.entry.length)
+    return this.calls.send(call)
+  }
+
+  /** Returns whether the key of a delete existed, or undefined if the holder has declined the change. */
+  existedIn({ entry, isRare }: ChangeCall, result: CallResult): boolean | undefined {
     if (result.type === 'failed')
       throw errorOfFailure(JSON.parse(Buffer.from(result.failure).toString()) as Failure)
     if (result.type === 'declined') return undefined
     // The holder counts the writes that take a message.
     const isInFront =
       this.path.bucket.properties.durability === 'memory' && entry.length < limits.frontLogBytesMax
-    if (isInFront && !(fields.isRare && result.type === 'no')) this.path.countWrite()
+    if (isInFront && !(isRare && result.type === 'no')) this.path.countWrite()
     return result.type === 'yes'
   }
 }

@@ -61,14 +61,13 @@ export class CacheCalls {
   }
 
   /** Makes `close` wait until the call has settled. */
-  async during<R>(call: Promise<R>): Promise<R> {
+  during<R>(call: Promise<R>): Promise<R> {
     this.enter()
-    try {
-      return await call
-    } finally {
-      this.exit()
-    }
+    call.then(this.exitCall, this.exitCall)
+    return call
   }
+
+  private readonly exitCall = (): void => this.exit()
 
   /** Resolves when the calls have ended, or after `msMax`. */
   async close(reason: RingspunError, msMax: Millis): Promise<void> {
