@@ -19,6 +19,7 @@ import { partitionOf, type Ring } from '../../core/ring/ring.js'
 import { firstRequest, nextRequest, type ObjectActor, readsNothing, type StorageTurn } from '../actor.js'
 import { awaitsPage, isWalkDone, newWalk, type PageWalk, requestPage, takePage } from '../page-walk.js'
 import { unreadable } from '../storage.js'
+import { isVolatileEntry } from '../vnode/handoff/cache-entries.js'
 import { storeCopy } from '../vnode/replicate.js'
 import {
   armDelivery,
@@ -113,6 +114,11 @@ export function storeHint(
 ): void {
   const { ring } = state
   const { owner, key, hash, object } = message
+  // Such a write counts only on its primary, which may evict a later version before the hint arrives.
+  if (isVolatileEntry(key, object)) {
+    const failed = { type: 'replicate-failed', code: 'unavailable' } as const
+    return turn.send(envelope.from as Address<'vnode'>, failed, envelope.request)
+  }
   const known = state.owners.get(owner)
   const isFull = (known?.bytes ?? 0) + object.length > limits.hintBytesMax || turn.rarely('hint-refused')
   const isOld = known !== undefined && known.count > 0 && turn.now - known.since > limits.hintAgeMsMax

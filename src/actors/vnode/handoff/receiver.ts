@@ -47,6 +47,7 @@ export function startTransfer(state: VnodeState, message: StartTransfer, turn: V
     source,
     startCount: startCountOf(state, source),
     isHolder: state.hasReceived || state.preference.slice(0, copies).includes(state.self.node),
+    forwarded: state.receiving?.forwarded ?? new Map(),
     stage: 'starting',
     walk: undefined,
     request: 0,

@@ -1,7 +1,8 @@
 // The state of both sides of a transfer, and of the sweep for leftovers.
 
-import type { Millis, NodeId, RequestId } from '../../../base/units.js'
+import type { Key, Millis, NodeId, RequestId } from '../../../base/units.js'
 import type { Envelope } from '../../../core/protocol/envelope.js'
+import type { Timestamp } from '../../../core/versions/object.js'
 import type { PageWalk } from '../../page-walk.js'
 import type { PeerWalk } from '../peer-walk-state.js'
 
@@ -16,6 +17,8 @@ export interface Receiving {
   readonly startCount: number
   /** Whether this node already holds the partition for another position and needs only the differences. */
   readonly isHolder: boolean
+  /** The latest write that the source has forwarded for each cache key (cache-entries.ts). */
+  readonly forwarded: Map<Key, Timestamp>
   stage: 'starting' | 'copying' | 'taking-over'
   /** Set during the 'copying' stage. */
   walk: PeerWalk | undefined
