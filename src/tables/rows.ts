@@ -10,6 +10,7 @@
 import { isUtf8 } from 'node:buffer'
 import { limits } from '../base/limits.js'
 import { type Fault, type Peeked, peek } from './text.js'
+import { TextBuilder } from './text-builder.js'
 
 export interface CsvRow {
   /** The line on which the row starts, counted from 1. */
@@ -57,11 +58,11 @@ export class RowParser {
   private rowLine = 0
   private rowBytes = 0
   /** The lines of the current row, up to the limit on its size. */
-  private rowText = ''
+  private readonly rowText = new TextBuilder()
   private isQuoted = false
   private cells: string[] = []
-  /** The parts of a quoted cell that is still open, with their quotes still escaped. */
-  private quoted: string[] | undefined
+  /** A quoted cell that is still open, with its quotes still escaped. */
+  private quoted: TextBuilder | undefined
 
   constructor(private readonly layout: Layout) {}
 
@@ -107,11 +108,9 @@ export class RowParser {
     if (this.quoted === undefined) {
       this.rowLine = this.line
       this.rowBytes = 0
-      this.rowText = ''
       this.isQuoted = false
     }
     this.rowBytes += partialBytes
-    if (this.rowBytes <= layout.rowBytesMax) this.rowText += text
     if (partialBytes > layout.rowBytesMax) this.failAsTooLarge(rows)
     else if (this.quoted === undefined && isPlain(text, layout)) {
       const cells = plainCells(text, layout)
@@ -120,12 +119,13 @@ export class RowParser {
   }
 
   private parseLine(text: string, lineBreak: string, rows: CsvRow[]): void {
+    if (this.rowBytes <= this.layout.rowBytesMax) this.rowText.add(text)
     const error = this.parseCells(text)
     if (error !== undefined) this.fail(error, rows)
     else if (this.quoted !== undefined) this.continueCell(lineBreak)
     else if (this.rowBytes > this.layout.rowBytesMax) this.failAsTooLarge(rows)
     else {
-      rows.push({ line: this.rowLine, cells: this.cells, isQuoted: this.isQuoted, text: this.rowText })
+      rows.push({ line: this.rowLine, cells: this.cells, isQuoted: this.isQuoted, text: this.rowText.take() })
       this.cells = []
     }
   }
@@ -134,11 +134,11 @@ export class RowParser {
   private continueCell(lineBreak: string): void {
     this.rowBytes += lineBreak.length
     if (this.rowBytes <= this.layout.rowBytesMax) {
-      this.quoted?.push(lineBreak)
-      this.rowText += lineBreak
+      this.quoted?.add(lineBreak)
+      this.rowText.add(lineBreak)
     } else {
       this.cells = []
-      this.quoted = []
+      this.quoted = new TextBuilder()
     }
   }
 
@@ -159,14 +159,14 @@ export class RowParser {
           this.cells.push(hasEscapes ? cell.replace(escapes, '$1') : cell)
           continue
         }
-        this.quoted = []
+        this.quoted = new TextBuilder()
         this.isQuoted = true
         at++
       }
       const quote = hasEscapes ? unescapedQuote(text, at) : closingQuote(text, at)
-      this.quoted.push(text.slice(at, quote < 0 ? text.length : quote))
+      this.quoted.add(text.slice(at, quote < 0 ? text.length : quote))
       if (quote < 0) break
-      const cell = this.quoted.join('')
+      const cell = this.quoted.take()
       this.cells.push(hasEscapes ? cell.replace(escapes, '$1') : cell.replaceAll('""', '"'))
       this.quoted = undefined
       at = endOfCell(text, quote + 1, separator)
@@ -181,8 +181,8 @@ export class RowParser {
 
   private fail(reason: string, rows: CsvRow[]): void {
     const extent = this.line > this.rowLine ? ` (the row extends to line ${this.line})` : ''
-    const { rowLine: line, isQuoted, rowText: text } = this
-    rows.push({ line, cells: [], error: reason + extent, isQuoted, text })
+    const { rowLine: line, isQuoted } = this
+    rows.push({ line, cells: [], error: reason + extent, isQuoted, text: this.rowText.take() })
     this.cells = []
     this.quoted = undefined
   }
