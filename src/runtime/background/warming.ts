@@ -99,12 +99,12 @@ export class Warming {
   }
 
   private get readAt(): Millis {
-    return this.yields && !this.hooks.isWatched() ? Math.max(this.due, this.startsAt) : this.due
+    return this.yields ? Math.max(this.due, this.startsAt) : this.due
   }
 
   private get yields(): boolean {
     const isSmall = this.hooks.objects <= smallStore.objects && this.bytesRead <= smallStore.bytes
-    return !isSmall && !this.hooks.isAwaited()
+    return !isSmall && !this.hooks.isAwaited() && !this.hooks.isWatched()
   }
 
   /** Reads the next page if it is due and few messages are queued. */

@@ -88,11 +88,11 @@ describe('the warming of a large store', () => {
     expect(share).toBeLessThan(0.75)
   })
 
-  it('starts at once for a client that watches for events', () => {
+  it('does not yield while a client watches for events', () => {
     restart()
     nodeOf(world, 1).dispatcher.engine.changes.hasEvents = true
     world.wake(nodeOf(world, 1))
-    expect(msUntilWarm()).toBeLessThan(2 * slowestMs)
+    expect(msUntilWarm()).toBeLessThan(slowestMs / 4)
   })
 
   it('does not yield while a census waits for it', () => {
