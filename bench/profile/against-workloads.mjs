@@ -157,8 +157,12 @@ const countsReads = existsSync('/proc/self/io')
 const bytesRead = () =>
   countsReads ? Number(/rchar: (\d+)/.exec(readFileSync('/proc/self/io', 'utf8'))[1]) : 0
 
+/** The nodes of a large store begin to load it this long after their start. */
+const warmingDelayMs = 3_000
+
 /** Waits until the nodes have stopped loading objects in the background. */
 async function untilLoaded() {
+  await pause(warmingDelayMs)
   for (let attempt = 0; attempt < 50; attempt++) {
     const before = bytesRead()
     await pause(300)
