@@ -105,6 +105,7 @@ step_seeds() {
   check simulate "$first" 50 --transactions
   check simulate "$first" 10 --short-runs
   check simulate "$first" 60 --ring-changes
+  check simulate "$first" 150 --processes
 }
 
 ## The steps of every slice
