@@ -75,6 +75,7 @@ export function openStorageEngine(ports: StoragePorts, storage: NodeStorage, nod
   const warming = new Warming(ports, storage, journal, hashOf, admission, {
     objects: keyStats.objects,
     isListing: () => walks.isListing,
+    listedRows: () => walks.listedRows,
     isAwaited: () => keyStats.wereMissed || !keyStats.coverage.isWhole || !derived.coverage.isWhole,
     isWatched: () => parts.changes.hasEvents,
     onLoaded,

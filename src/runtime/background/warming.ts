@@ -54,6 +54,8 @@ export interface WarmingHooks {
   readonly objects: number
   /** Whether the store is reading pages for clients. */
   isListing(): boolean
+  /** How many rows clients have listed from the store. Listings are much cheaper once warming has ended. */
+  listedRows(): number
   /** Whether a census, or a request that needs one, is waiting for warming to end. */
   isAwaited(): boolean
   /** Whether a client watches for events. The expiry of a sibling has none until its object is loaded. */
@@ -103,8 +105,9 @@ export class Warming {
   }
 
   private get yields(): boolean {
-    const isSmall = this.hooks.objects <= smallStore.objects && this.bytesRead <= smallStore.bytes
-    return !isSmall && !this.hooks.isAwaited() && !this.hooks.isWatched()
+    const { hooks } = this
+    const isSmall = hooks.objects <= smallStore.objects && this.bytesRead <= smallStore.bytes
+    return !isSmall && !hooks.isAwaited() && !hooks.isWatched() && hooks.listedRows() <= smallStore.objects
   }
 
   /** Reads the next page if it is due and few messages are queued. */

@@ -95,6 +95,25 @@ describe('the warming of a large store', () => {
     expect(msUntilWarm()).toBeLessThan(slowestMs / 4)
   })
 
+  function list(partitions: readonly number[]): void {
+    const scan = { type: 'scan', form: 'keys', prefix: internalKey(''), limit: 1_000, n: 1, r: 1 }
+    for (const partition of partitions)
+      for (let after = ''; after !== undefined; )
+        after = answerOf(world, world.client.send({ ...scan, partition, after, begunAt: 0 })).next
+  }
+
+  it('does not yield once clients have listed many rows', () => {
+    restart()
+    list([0, 1, 2, 3])
+    expect(msUntilWarm()).toBeLessThan(slowestMs / 4)
+  })
+
+  it('still starts late after a short listing', () => {
+    restart()
+    list([0])
+    expect(msUntilWarm()).toBeGreaterThan(warmingDelayMs / 2)
+  })
+
   it('does not yield while a census waits for it', () => {
     restart(() => dropDerivedRows(world))
     expect(msUntilWarm()).toBeLessThan(slowestMs / 4)

@@ -40,6 +40,7 @@ function begin(options: Parameters<typeof handDriven>[0] = {}): void {
   warming = new Warming(ports, storage, journal, hashOf, new Admission(ports.now, undefined), {
     objects: 0,
     isListing: () => false,
+    listedRows: () => 0,
     isAwaited: () => false,
     isWatched: () => false,
     onLoaded: () => {},
