@@ -35,3 +35,19 @@ test('an update keeps the earliest expiry of merged siblings', async () => {
   await Promise.all([1, 2].map(() => bucket.update('k', (value = 0) => value + 1, keep)))
   expect(await bucket.get('k')).toMatchObject({ value: 4, expiresAt })
 })
+
+test('a transaction keeps the expiry of a live value, but not of an expired one', async () => {
+  const bucket = cluster.bucket<string>('exact', { exact: true })
+  const expiresAt = Date.now() + 3_600_000
+  await bucket.put('live', 'old', { expiresAt })
+  await bucket.put('expired', 'old', { expiresAt: Date.now() - 1_000 })
+  await cluster.update(
+    [
+      [bucket, 'live'],
+      [bucket, 'expired'],
+    ],
+    (_values, { expiring }) => [expiring('new', keep), expiring('new', keep)],
+  )
+  expect(await bucket.get('live')).toMatchObject({ value: 'new', expiresAt })
+  expect(await bucket.get('expired')).toMatchObject({ value: 'new', expiresAt: 0 })
+})

@@ -140,6 +140,20 @@ test('a slow update is written when it returns, ahead of the updates that are st
   expect(await updates[1]).toMatchObject({ written: false })
 })
 
+test('an update sees earlier puts, even behind a slow update that they have passed', async () => {
+  const patient = { timeout: 60_000 }
+  const { change, hasStarted, finish } = gated<undefined>()
+  const slow = numbers.update('passed', change, patient)
+  await hasStarted
+  const { context } = await numbers.put('passed', 1, patient)
+  // While this put is in flight, the slow update returns to the queue, ahead of the later one.
+  const put = numbers.put('passed', 2, { context, ...patient })
+  finish(undefined)
+  const later = numbers.update('passed', () => undefined, patient)
+  await Promise.all([put, slow])
+  expect(await later).toMatchObject({ written: false, value: 2 })
+})
+
 test.each([
   ['at once', () => undefined],
   ['after an await', () => sleep(1)],

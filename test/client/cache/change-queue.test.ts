@@ -111,6 +111,21 @@ test('a set learns only of the invalidations that its thread has called after it
   expect([1, 2, 3].map((slot) => queue.hasInvalidated([slot], since))).toEqual([false, true, false])
 })
 
+test('an invalidation is remembered until the changes of all keys have ended', async () => {
+  const { queue, call, next } = open()
+  const calls = [call('set other', 'other key'), call('set 1'), call('set 2')]
+  const since = queue.invalidations
+  queue.noteInvalidation([1])
+  const remembered: boolean[] = []
+  for (const called of calls) {
+    ;(await next()).resolve()
+    await called
+    await new Promise(setImmediate)
+    remembered.push(queue.hasInvalidated([1], since))
+  }
+  expect(remembered).toEqual([true, true, false])
+})
+
 test('a request gets what the earlier steps have left of the timeout', async () => {
   const timeoutOf = (deadline: ChangeDeadline) => deadline.request(async (timeout) => timeout)
   const [lateFixed, lateElastic] = [fixed(60_000), elastic(60_000)]

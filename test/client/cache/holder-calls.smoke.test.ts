@@ -49,6 +49,17 @@ test('a stored failure is shared until its key is deleted', async () => {
   expect(await cache.getOrSet('a', () => 2)).toBe(2)
 })
 
+test('a call that finds a stored failure waits for no lease, and leaves none behind', async () => {
+  const { cluster, cache } = await open({ retryAfter: 600_000 })
+  const { tables, keys } = cluster.cache('pages').context
+  await expect(cache.getOrSet('a', () => Promise.reject(new Error('down')))).rejects.toThrow('down')
+  const wait = vi.spyOn(cache.context.tables.leases, 'wait')
+  await expect(cache.getOrSet('a', () => 1)).rejects.toThrow('down')
+  expect(wait).not.toHaveBeenCalled()
+  const takeLease = () => tables.leases.takeIfFree(keys.identify('a').leaseKey, 1, 1)
+  await expect.poll(takeLease, { interval: 1 }).toBeDefined()
+})
+
 test('a stale hit takes the lease for its refresh, and passes the old value to the loader', async () => {
   const { cluster, cache, sentBy } = await open({ stale: 600_000 })
   await cache.set('a', 1, { tags: ['tag'] })

@@ -105,6 +105,21 @@ test('a sent call keeps its deadline when an overload begins, but a shorter time
   expect([await stored, requests.isBusy]).toEqual(['stored', false])
 })
 
+test.each([
+  [60_000, 10_000, 20_000],
+  [10_000, 60_000, 20_000],
+  [10_000, 20_000, 60_000],
+])('a merged write has the latest deadline of its calls: timeouts %i, %i and %i', async (...timeouts) => {
+  const { core, sent, respond } = open()
+  const put = { type: 'put', change: 'value', condition: 'none', key: 'b\0k', hash: 1, value: [] }
+  const calls = timeouts.map((timeout) => new QueuedPut(core, put, { timeout }))
+  const written = sendForAll(calls, put)
+  const deadlines = sent.map(({ deadline }) => deadline)
+  respond()
+  await written
+  expect(deadlines).toEqual([calls[timeouts.indexOf(60_000)].deadline.begunAt + 60_000])
+})
+
 test('shed requests are rejected in parts, which keep up with a flood', async () => {
   const shed = new ShedRequests()
   for (let turn = 0; turn < 20; turn++) {

@@ -2,9 +2,12 @@
 // must equal the originals.
 
 import fc from 'fast-check'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
+import { limits } from '../../../dist/base/limits.js'
 import { createRing } from '../../../dist/core/ring/ring.js'
+import { noBytes } from '../../../dist/runtime/relay/call-codec.js'
 import { ClientRelay } from '../../../dist/runtime/relay/client-relay.js'
+import { CallServer } from '../../../dist/runtime/relay/relayed-calls.js'
 import { TableWatch } from '../../../dist/runtime/relay/table-watch.js'
 import { CacheOptionsTable } from '../../../dist/runtime/shared/cache-options.js'
 import { Generations } from '../../../dist/runtime/shared/generations.js'
@@ -25,7 +28,7 @@ const client = 70
 const names = ['a', 'b', 'c', 'd']
 const slots = names.flatMap((name) => [wholeSlot(name), tagSlot(name), keySlot(name)])
 
-function startTables(isPortable = false) {
+function startTables(isPortable = false, relayOptions = {}) {
   const shared = createSharedState(ring, 4 * 1024 * 1024)
   const status = new StatusTable(shared.status, shared.counters)
   const leases = new Leases(shared.leases, client, 1, () => true)
@@ -45,6 +48,8 @@ function startTables(isPortable = false) {
     post: () => {},
     arrived: () => {},
     joined: () => {},
+    catchUp: () => {},
+    ...relayOptions,
   })
   const tables = {
     generations: new Generations(shared.generations),
@@ -116,6 +121,47 @@ test('the copies of the tables follow every change', () => {
     { numRuns: runs(500) },
   )
   relay.close()
+})
+
+test("the copy of a bucket's generation never decreases, even if an earlier one arrives again", () => {
+  const { relay } = startTables()
+  onTestFinished(() => relay.close())
+  const seen = [1, 2, 1, 2, 3].map((generation) => {
+    relay.receive({ type: 'relay-news', news: { generations: [['a', generation]] }, frames: undefined })
+    return relay.generations.of('a')
+  })
+  expect(seen).toEqual([1, 2, 2, 2, 3])
+})
+
+test('a sync reaches the holder after earlier changes and invalidations, even during a burst', async () => {
+  const [posted, seen] = [[], []]
+  const post = (message) => posted.push({ ...message, bytes: message.bytes && Buffer.from(message.bytes) })
+  const { relay } = startTables(false, { routing: 'client', post })
+  onTestFinished(() => relay.close())
+  const holder = new CallServer({
+    run: ({ type }) => seen.push(type) && { type: 'no' },
+    post: (bytes) => relay.receive({ type: 'relay-calls', bytes: Buffer.from(bytes) }),
+  })
+  const deadline = { endsAt: 0, timeoutMs: 1, isElastic: false }
+  const count = 10 * limits.turnMessagesMax
+  for (let at = 0; at < count; at++)
+    void relay.calls.send({
+      type: 'change',
+      cache: 'a',
+      text: `${at}`,
+      entry: noBytes,
+      deadline,
+      scopeSlots: [],
+    })
+  relay.invalidations.raise([tagSlot('a')], 'gone', 1)
+  const synced = relay.sync()
+  for (const { type, bytes, call, ask } of posted) {
+    if (type === 'relay-calls') holder.receive(bytes)
+    else seen.push(ask?.type ?? type)
+    if (type === 'relay-ask') relay.receive({ type: 'relay-told', call, answer: undefined })
+  }
+  await synced
+  expect(seen.slice(count)).toEqual(['relay-invalidate', 'sync'])
 })
 
 test('a relayed client learns that its lease is no longer valid', () => {
