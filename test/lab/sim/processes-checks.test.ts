@@ -55,6 +55,12 @@ describe('a read', () => {
     expect(broken(history('refused'), faults)).toEqual(['a refused write is seen'])
   })
 
+  it('may wait for seconds only beside a fault', () => {
+    const calls = [call(bob, 'getOrSet', 0, 5_000, { found: [0], boundMs: 10_000 })]
+    expect(broken(calls, [fault('kill-client', 0, 100)])).toEqual([])
+    expect(broken(calls)).toEqual(['a read of a cache waits without a reason'])
+  })
+
   it('may miss beside a fault, but not after the recovery', () => {
     const faults = [fault('pause-node', 100, 2_000)]
     expect(broken([set(ann, 1, 1, 2), get(0, 500)], faults)).toEqual([])
@@ -69,6 +75,14 @@ describe('a call', () => {
     const options = { timeout: 1_000 }
     expect(broken([set(ann, 1, 0, 3_000)], [], options)).toEqual(['a call exceeds its bound'])
     expect(broken([set(ann, 1, 0, 3_000, { pausedMs: 2_500 })], [], options)).toEqual([])
+  })
+
+  it('must use the whole timeout that it passes, and no more', () => {
+    const failsAt = (end) => [set(ann, 1, 0, end, { ...failure('deadline'), timeoutMs: 20_000 })]
+    const faults = [fault('pause-nodes', 0, 30_000)]
+    expect(broken(failsAt(20_000), faults)).toEqual([])
+    expect(broken(failsAt(100), faults)).toEqual(['a call gives up before its deadline'])
+    expect(broken(failsAt(22_000), faults)).toEqual(['a call exceeds its bound'])
   })
 
   it('may outlast the default timeout only while its queue drains', () => {

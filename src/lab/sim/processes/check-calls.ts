@@ -32,6 +32,7 @@ export function checkCalls(history: History, plan: Plan, fail: Fail): void {
     if (error === undefined || call.mayFailWith?.includes(causeOf(error))) continue
     if (!isErrorCode(error.code ?? ''))
       fail('an error has no documented code', describe(call), `${error.stack}`)
+    else if (givesUpEarly(call)) fail('a call gives up before its deadline', call, error.message)
     else if (!isExcused(call, history)) fail('a call fails without a reason', call, error.message)
   }
 }
@@ -43,7 +44,7 @@ function causeOf({ code, message, details }: NonNullable<Call['error']>): string
 
 /** The default timeout leaves out the time in a queue that the nodes are draining. */
 function isLate(call: Call, plan: Plan, successes: readonly Call[]): boolean {
-  const { startedAt, endedAt, pausedMs, extraMs = 0, boundMs = plan.options.timeout } = call
+  const { startedAt, endedAt, pausedMs, extraMs = 0, boundMs = call.timeoutMs ?? plan.options.timeout } = call
   const exceeds = (from: Millis, ms: Millis) => endedAt - from - pausedMs > ms + extraMs + slackMs
   if (boundMs !== undefined) return exceeds(startedAt, boundMs)
   if (!exceeds(startedAt, defaultTimeoutMs)) return false
@@ -52,10 +53,14 @@ function isLate(call: Call, plan: Plan, successes: readonly Call[]): boolean {
   return exceeds(drainedAt, defaultTimeoutMs) || exceeds(startedAt, burstMsMax)
 }
 
+function givesUpEarly({ error, timeoutMs, startedAt, endedAt }: Call): boolean {
+  return error?.code === 'deadline' && timeoutMs !== undefined && endedAt - startedAt < timeoutMs - slackMs
+}
+
 /** If the nodes hang, calls fail in about five seconds, however busy their thread is. */
 function outlastsHang(call: Call, history: History): boolean {
   const limitMs = defaultTimeoutMs + (call.extraMs ?? 0) + busySlackMs
-  if (call.boundMs !== undefined || call.endedAt - call.startedAt < limitMs) return false
+  if ((call.boundMs ?? call.timeoutMs) !== undefined || call.endedAt - call.startedAt < limitMs) return false
   const faults = history.during(call.startedAt, call.endedAt)
   if (faults.some(({ kind, client }) => kind === 'pause-client' && client === call.client)) return false
   if (faults.some(({ kind }) => /^(kill-node|kill-holder|hand-over|change-ring)$/.test(kind))) return false
@@ -75,6 +80,8 @@ function isExcused(call: Call, history: History): boolean {
   const { client, startedAt, endedAt, error } = call
   // `close` waits for the requests in flight, but not for loaders, locks or the next step of a call.
   if (client.leftAt <= endedAt && (call.boundMs !== undefined || client.leftAt <= startedAt)) return true
+  // Nothing promises that a write takes less than the shortest `timeout` of a cluster.
+  if (call.timeoutMs !== undefined && call.timeoutMs < slackMs) return true
   const faults = history.during(startedAt, endedAt)
   // Another node may take over as decider after a short pause.
   if (error?.code === 'coordinator-lost') return faults.length > 0

@@ -28,6 +28,8 @@ export interface Request {
   readonly writes?: number | undefined
   /** The documented limit of the call's duration. The default is the cluster's `timeout`. */
   readonly boundMs?: Millis | undefined
+  /** The `timeout` that the call passes. */
+  readonly timeoutMs?: Millis | undefined
   /** How much longer than the cluster's `timeout` the call may take. */
   readonly extraMs?: Millis | undefined
   /** The codes with which the call may fail even without a fault. */
@@ -92,6 +94,7 @@ export class History {
       key: request.key,
       writes: request.writes,
       boundMs: request.boundMs,
+      timeoutMs: request.timeoutMs,
       extraMs: request.extraMs,
       mayFailWith: request.mayFailWith,
       client,

@@ -66,12 +66,18 @@ async function repeat(operation: Operation, client: Client, context: Context): P
 async function sweep(operation: Operation, client: Client, context: Context): Promise<void> {
   const { plan, workload, random } = context
   const { calls, valueBytes } = operation
-  const draw = () => (random() < 0.5 ? (workload.actions[0] as Action) : pick(random, workload.actions))
-  const actions = Array.from({ length: pick(random, [1, 2]) }, draw)
+  const hasSequences = plan.habits.includes('sequences')
+  const choices = hasSequences ? [...new Set(workload.actions)] : workload.actions
+  const draw = () => (random() < 0.5 ? (workload.actions[0] as Action) : pick(random, choices))
+  const actions = Array.from({ length: pick(random, hasSequences ? [2, 3, 4] : [1, 2]) }, draw)
+  // A fixed deadline might not suffice for all of these calls at once.
+  const isAwaited = !hasSequences || plan.options.timeout !== undefined || random() < 0.5
   const visit = async (_: unknown, count: number) => {
     const key = keyName((operation.key + count) % plan.keys)
-    for (const action of [...actions, workload.read])
-      if (isOpen(client)) await action({ client, key, random, valueBytes })
+    const call = (action: Action) =>
+      isOpen(client) ? action({ client, key, random, valueBytes }) : undefined
+    if (!isAwaited) await Promise.all(actions.map(call))
+    for (const action of isAwaited ? [...actions, workload.read] : [workload.read]) await call(action)
   }
   await Promise.all(Array.from({ length: calls }, visit))
 }

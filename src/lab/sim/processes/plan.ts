@@ -44,6 +44,24 @@ export const workloadNames = Object.keys(workloadWeights) as readonly WorkloadNa
  */
 export type Shape = 'chain' | 'pipeline' | 'burst' | 'sweep'
 
+/**
+ * The less usual habits of an application, each of which a seed switches on separately:
+ *
+ * - `sequences`: a sweep makes up to four calls of any kind for each key, and may not await them.
+ * - `own-timeouts`: some of a bucket's writes pass a short or a long `timeout`.
+ * - `reading-updates`: some updates write nothing, and their functions may be slow.
+ * - `failing-loaders`: half of the loaders fail, and most cached values soon expire.
+ * - `evictions`: a cache's usual keys do not fit into its budget.
+ */
+export const habits = [
+  'sequences',
+  'own-timeouts',
+  'reading-updates',
+  'failing-loaders',
+  'evictions',
+] as const
+export type Habit = (typeof habits)[number]
+
 /** Faults strike during the storm. The aftermath starts when the cluster has recovered. */
 export type Phase = 'storm' | 'aftermath'
 
@@ -84,6 +102,7 @@ export interface Plan {
   readonly keys: number
   readonly clients: readonly ClientPlan[]
   readonly workloads: readonly WorkloadName[]
+  readonly habits: readonly Habit[]
   readonly faults: readonly Fault[]
   readonly operations: readonly Operation[]
 }
@@ -138,6 +157,7 @@ export function planOf(seed: number, selection: Selection = {}): Plan {
     diskMs: pick(random, [0.3, 0.3, 2, 8]),
     keys: pick(random, [3, 12, 12, 24]),
     workloads: choose(random, workloadWeights, pick(random, [1, 1, 1, 2, 3])),
+    habits: habitsOf(seededRandom(seed, 7)),
     faults: faultsOf(seededRandom(seed, 3), clients.length),
   }
   const kept = <T extends { index: number }>(all: readonly T[], indexes: ReadonlySet<number> | undefined) =>
@@ -147,6 +167,10 @@ export function planOf(seed: number, selection: Selection = {}): Plan {
     faults: kept(setting.faults, selection.faults),
     operations: kept(operationsOf(seededRandom(seed, 4), setting), selection.operations),
   }
+}
+
+function habitsOf(random: Random): Habit[] {
+  return habits.filter((habit) => random() < (habit === 'sequences' ? 0.4 : 0.2))
 }
 
 function faultsOf(random: Random, clients: number): Fault[] {

@@ -87,6 +87,7 @@ class Run {
     })
     this.nemesis = new Nemesis(this.system, plan, this.history, this.clients)
     note(`cluster ${JSON.stringify(plan.options)}, with disks that take ${plan.diskMs} ms`)
+    if (plan.habits.length > 0) note(`habits: ${plan.habits.join(', ')}`)
     for (const [name, { settings }] of this.workloads) note(`${name} ${JSON.stringify(settings)}`)
   }
 

@@ -1,9 +1,11 @@
 // Calls a bucket that is not exact, in either conflict mode, usually with the default quorums. In most seeds,
 // each process also keeps a copy of the bucket with a watch.
 
-import type { Bucket, ContextToken } from '../../../../client/api/api.js'
+import type { Millis } from '../../../../base/units.js'
+import type { Bucket, ContextToken, PutOptions } from '../../../../client/api/api.js'
 import type { Conflicts } from '../../../../core/versions/object.js'
 import { type Call, type Client, nothing, type Request } from '../history.js'
+import { pick, weighted } from '../plan.js'
 import { checkRegister, precedes } from './register.js'
 import { WatchedCopy } from './watched-copy.js'
 import {
@@ -20,6 +22,12 @@ import {
 
 /** Many siblings of larger values would exceed the limit on an object. */
 const siblingBytesMax = 2_000
+const ownTimeoutsMs: readonly (Millis | undefined)[] = [undefined, 100, 20_000]
+/** After a second, an update lets the later writes of its key pass. */
+const functionsMs: readonly Millis[] = [0, 0, 0, 10, 100, 1_200]
+
+type Write = (bucket: Bucket<Value>, options: WriteOptions | undefined, call: Call) => unknown
+type WriteOptions = Pick<PutOptions, 'pw' | 'timeout'>
 
 export class BucketWorkload implements Workload {
   readonly settings: { readonly isStrict: boolean; readonly isWatched: boolean }
@@ -42,7 +50,7 @@ export class BucketWorkload implements Workload {
       [4, (step) => this.delete(step)],
       [hasSiblings ? 8 : 3, (step) => (hasSiblings ? this.replace(step) : this.update(step))],
       [1, (step) => this.getSync(step)],
-    ])
+    ]).concat(hasSiblings || !context.plan.habits.includes('reading-updates') ? [] : this.readingUpdates)
   }
 
   open(client: Client): void {
@@ -71,6 +79,17 @@ export class BucketWorkload implements Workload {
     return this.settings.isStrict ? { pw: 2 } : undefined
   }
 
+  /** Makes a write, with a `timeout` of its own in some seeds. */
+  private write(step: Step, name: string, more: Partial<Request>, act: Write): Promise<Call> {
+    const hasOwn = this.context.plan.habits.includes('own-timeouts')
+    const timeout = hasOwn ? pick(step.random, ownTimeoutsMs) : undefined
+    const options = timeout === undefined ? this.writeOptions : { ...this.writeOptions, timeout }
+    return this.call(step, name, (bucket, call) => act(bucket, options, call), {
+      ...more,
+      timeoutMs: timeout,
+    })
+  }
+
   private newValue({ valueBytes }: Step): Value {
     const bytes = this.conflicts === 'siblings' ? Math.min(valueBytes, siblingBytesMax) : valueBytes
     return createValue(this.context.history.newId(), bytes)
@@ -92,11 +111,11 @@ export class BucketWorkload implements Workload {
 
   private put(step: Step, read?: Call, context?: ContextToken): Promise<Call> {
     const value = this.newValue(step)
-    const act = (bucket: Bucket<Value>, call: Call) => {
+    const request = { writes: value.id, mayFailWith: ['too-many-siblings'] }
+    return this.write(step, 'put', request, (bucket, options, call) => {
       if (read !== undefined) this.contexts.set(call, read)
-      return bucket.put(step.key, value, context ? { ...this.writeOptions, context } : this.writeOptions)
-    }
-    return this.call(step, 'put', act, { writes: value.id, mayFailWith: ['too-many-siblings'] })
+      return bucket.put(step.key, value, context ? { ...options, context } : options)
+    })
   }
 
   private async replace(step: Step): Promise<void> {
@@ -109,13 +128,34 @@ export class BucketWorkload implements Workload {
 
   private update(step: Step): Promise<Call> {
     const value = this.newValue(step)
-    const act = (bucket: Bucket<Value>) => bucket.update(step.key, () => value, this.writeOptions)
-    return this.call(step, 'update', act, { writes: value.id })
+    const act: Write = (bucket, options) => bucket.update(step.key, () => value, options)
+    return this.write(step, 'update', { writes: value.id }, act)
+  }
+
+  private get readingUpdates(): Action[] {
+    return weighted<Action>([[8, (step) => this.readByUpdate(step)]])
+  }
+
+  /** An update that writes nothing counts as a read of the value that its function has last received. */
+  private readByUpdate(step: Step): Promise<Call> {
+    const { client, key, random } = step
+    // Slow functions that queue up would exceed a fixed deadline.
+    const ms = this.context.plan.options.timeout === undefined ? pick(random, functionsMs) : 0
+    return this.call(step, 'readByUpdate', async (bucket) => {
+      let found = nothing
+      const look = (value: Value | undefined) => {
+        found = idOf(value)
+        return ms === 0 ? undefined : client.thread.sleep(ms).then(() => undefined)
+      }
+      await bucket.update(key, look, this.writeOptions)
+      return [found]
+    })
   }
 
   private delete(step: Step): Promise<Call> {
-    const act = (bucket: Bucket<Value>) => bucket.delete(step.key, this.writeOptions)
-    return this.call(step, 'delete', act, { writes: nothing })
+    return this.write(step, 'delete', { writes: nothing }, (bucket, options) =>
+      bucket.delete(step.key, options),
+    )
   }
 
   async audit(client: Client, isFirst: boolean): Promise<void> {
@@ -128,7 +168,8 @@ export class BucketWorkload implements Workload {
   private readonly mustSee = (read: Call, write: Call): boolean => {
     const { history, plan } = this.context
     const hasFallback = plan.options.nodes > 3 || plan.faults.some(({ kind }) => kind === 'change-ring')
-    return this.settings.isStrict || !hasFallback || history.isCalm(read) || history.isCalm(write)
+    const isStrict = this.settings.isStrict && read.name !== 'readByUpdate'
+    return isStrict || !hasFallback || history.isCalm(read) || history.isCalm(write)
   }
 
   check(): void {

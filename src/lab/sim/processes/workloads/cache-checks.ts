@@ -21,6 +21,9 @@ export interface CacheFacts {
   readonly loads: Map<Call, { readonly caller: Call; readonly fails: boolean; readonly returnedAt: Millis }>
 }
 
+export const loaderMsMax: Millis = 400
+/** Outside of faults, a call waits for its own loader, for two others, and for little else. */
+const calmMsMax: Millis = 3 * loaderMsMax + 1_000
 /** The default `ttl`, less its jitter. */
 const freshMsMin: Millis = 54_000
 const expirySlackMs: Millis = 50
@@ -40,7 +43,13 @@ export function checkCache(context: WorkloadContext, facts: CacheFacts): void {
     checkExpiry(own, context, facts)
     if (hasRoom) checkRetention(calls, losses, context, facts)
     checkSingleFlight(calls, context, facts)
+    const slow = own.find((call) => isSlow(call) && history.isCalm(call))
+    if (slow !== undefined) fail('a read of a cache waits without a reason', slow)
   }
+}
+
+function isSlow({ writes, outcome, startedAt, endedAt }: Call): boolean {
+  return writes === undefined && outcome !== 'open' && endedAt - startedAt > calmMsMax
 }
 
 /** Only live entries count, so each key counts once, and a key that was only deleted not at all. */

@@ -5,13 +5,14 @@ import type { Millis } from '../../../../base/units.js'
 import type { Cache, CacheOptions } from '../../../../client/cache/api/api.js'
 import { type Call, type Client, nothing, type Request } from '../history.js'
 import { pick } from '../plan.js'
-import { type CacheFacts, checkCache, everyKey } from './cache-checks.js'
+import { type CacheFacts, checkCache, everyKey, loaderMsMax } from './cache-checks.js'
 import {
   type Action,
   chooseActions,
   createValue,
   idOf,
   keyName,
+  keyPrefix,
   readAll,
   type Step,
   type Value,
@@ -20,8 +21,10 @@ import {
 } from './workload.js'
 
 const loaderFailure = 'the loader fails'
-const loaderMsMax: Millis = 400
 const shortTtlMs: Millis = 200
+/** With the habit `evictions`, the values of the usual keys have this many times the size of the budget. */
+const overbooking = 1.5
+const budgetMin = 2 ** 20
 const staleMs: Millis = 2_000
 const readMsMax: Millis = 2_000
 /** A call may also wait five seconds for the loader of a blocked thread, and for two other loaders. */
@@ -43,6 +46,7 @@ export class CacheWorkload implements Workload {
     this.settings = {
       ...(keep === 'restart' && { keep }),
       ...pick(random, [{}, {}, {}, { memory: 2 ** 20 }, { memory: 8 * 2 ** 20 }]),
+      ...(plan.habits.includes('evictions') && { memory: budgetMin }),
       ...(random() < 0.15 && { values: 'shared' }),
       ...(plan.seed % 5 === 2 && { stale: staleMs }),
     }
@@ -57,7 +61,7 @@ export class CacheWorkload implements Workload {
       loads: new Map(),
     }
     this.actions = chooseActions(random, [
-      [20, (step) => this.set(step)],
+      [20, (step) => this.set(step, this.hasFailingLoaders ? shortTtlMs : undefined)],
       [12, this.read],
       [4, (step) => this.peek(step)],
       [2, (step) => this.getMany(step)],
@@ -90,10 +94,17 @@ export class CacheWorkload implements Workload {
     return tags.length === 0 ? {} : { tags }
   }
 
-  private newValue({ valueBytes }: Step): Value {
-    const id = this.context.history.newId()
-    this.facts.bytes.set(id, valueBytes)
-    return createValue(id, valueBytes)
+  private newValue({ key, valueBytes }: Step): Value {
+    const { history, plan } = this.context
+    const id = history.newId()
+    const evicts = plan.habits.includes('evictions') && key.startsWith(keyPrefix)
+    const bytes = evicts ? Math.round((overbooking * budgetMin) / Math.max(plan.keys, 12)) : valueBytes
+    this.facts.bytes.set(id, bytes)
+    return createValue(id, bytes)
+  }
+
+  private get hasFailingLoaders(): boolean {
+    return this.context.plan.habits.includes('failing-loaders')
   }
 
   readonly read: Action = (step) => this.call(step, 'get', async (cache) => [idOf(await cache.get(step.key))])
@@ -128,7 +139,8 @@ export class CacheWorkload implements Workload {
   /** A load counts as a write at the moment when its loader starts, which is when it reads the database. */
   private async load(step: Step, caller: Call): Promise<Value> {
     const { random, client } = step
-    const [ms, fails] = [pick(random, [0, 5, 50, loaderMsMax]) * random(), random() < 0.05]
+    const ms = pick(random, [0, 5, 50, loaderMsMax]) * random()
+    const fails = random() < (this.hasFailingLoaders ? 0.5 : 0.05)
     const value = this.newValue(step)
     const call = await this.call(step, 'load', () => {}, { writes: value.id })
     const load = { caller, returnedAt: Number.POSITIVE_INFINITY, fails }
