@@ -1,6 +1,7 @@
 // The checks of the simulation of processes accept legal histories, and reject those that break a guarantee.
 
 import { describe, expect, it } from 'vitest'
+import { KeyFences } from '../../../dist/client/cache/store/key-fences.js'
 import { checkCalls } from '../../../dist/lab/sim/processes/check-calls.js'
 import { History } from '../../../dist/lab/sim/processes/history.js'
 import { checkCache } from '../../../dist/lab/sim/processes/workloads/cache-checks.js'
@@ -67,6 +68,17 @@ describe('a read', () => {
     expect(broken([set(ann, 1, 1, 2), get(0, 9_000)], faults)).toEqual([
       'a cache loses an entry without a reason',
     ])
+  })
+
+  it('may miss after a change beside a fault only if both keys have the same slot', () => {
+    const fences = new KeyFences('cache')
+    let twin = 0
+    while (fences.slotOf(`${twin}`) !== fences.slotOf('k')) twin++
+    const faults = [fault('pause-node', 100, 2_000)]
+    const history = (key, start) => [set(ann, 1, 1, 2), set(bob, 2, start, start + 1, { key }), get(0, 9_000)]
+    expect(broken(history(`${twin}`, 500), faults)).toEqual([])
+    for (const calls of [history('other', 500), history(`${twin}`, 8_000)])
+      expect(broken(calls, faults)).toEqual(['a cache loses an entry without a reason'])
   })
 })
 

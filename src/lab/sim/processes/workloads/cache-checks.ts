@@ -1,7 +1,9 @@
 // The guarantees of a cache. It never returns a value that was replaced, removed or has expired. The opposite
 // faults count too: it loses no entry without a reason, and runs only one loader for a key at a time.
 
+import { getOrInsert } from '../../../../base/maps.js'
 import type { Millis } from '../../../../base/units.js'
+import { KeyFences } from '../../../../client/cache/store/key-fences.js'
 import { type Call, type Disturbance, nothing, recoveryMs } from '../history.js'
 import { checkRegister, precedes } from './register.js'
 import type { WorkloadContext } from './workload.js'
@@ -37,15 +39,33 @@ export function checkCache(context: WorkloadContext, facts: CacheFacts): void {
   const clears = removals(everyKey)
   const hasRoom = bytesAtMost(byKey, facts) < facts.roomBytes
   const losses = history.disturbances.filter((each) => mayLoseEntries(each, context, facts, clears))
+  const collisionsOf = findCollisions(context)
   for (const [key, own] of byKey) {
     const calls = [...own, ...removals(facts.tagOf(key)), ...clears].sort((a, b) => a.start - b.start)
     checkRegister(calls, { isCache: true, mustSee: () => true }, fail)
     checkExpiry(own, context, facts)
-    if (hasRoom) checkRetention(calls, losses, context, facts)
+    if (hasRoom) checkRetention([...calls, ...collisionsOf(key)], losses, context, facts)
     checkSingleFlight(calls, context, facts)
     const slow = own.find((call) => isSlow(call) && history.isCalm(call))
     if (slow !== undefined) fail('a read of a cache waits without a reason', slow)
   }
+}
+
+/**
+ * A change that its node cannot confirm voids the other keys in its slot, as docs/reference/limits.md says.
+ * Returns the changes that may have done so to a key, as removals.
+ */
+function findCollisions({ history, space }: WorkloadContext): (key: string) => Call[] {
+  const fences = new KeyFences(space)
+  const bySlot = new Map<number, Call[]>()
+  for (const call of history.calls)
+    if (call.space === space && call.writes !== undefined && !history.isCalm(call))
+      getOrInsert(bySlot, fences.slotOf(call.key), () => []).push({
+        ...call,
+        name: 'delete',
+        writes: nothing,
+      })
+  return (key) => bySlot.get(fences.slotOf(key))?.filter((call) => call.key !== key) ?? []
 }
 
 function isSlow({ writes, outcome, startedAt, endedAt }: Call): boolean {
