@@ -125,22 +125,19 @@ export class CacheCallRunner {
     const apply = () =>
       entry ? setKey(scoped, stored, entry, deadline) : removeKey(scoped, stored, deadline, call.isRare)
     const applied = this.queue.run(name, call.text, { isDelete: entry === undefined, deadline, apply })
-    if (!(applied instanceof Promise)) return resultOf(applied)
-    return this.whilePending(
-      tables.calls.during(applied),
-      needsRequest ? 1 : 0,
-      call.entry.length + changeBytes,
-    )
+    if (!(applied instanceof Promise)) return resultOf(applied, deadline)
+    const ended = tables.calls.during(applied).then((existed) => resultOf(existed, deadline), failureOf)
+    return this.whilePending(ended, needsRequest ? 1 : 0, call.entry.length + changeBytes)
   }
 
   private async whilePending(
-    change: Promise<boolean | undefined>,
+    change: Promise<CallResult>,
     requests: number,
     bytes: number,
   ): Promise<CallResult> {
     this.requests += requests
     this.bytes += bytes
-    const result = await change.then(resultOf, failureOf)
+    const result = await change
     this.requests -= requests
     this.bytes -= bytes
     return result
@@ -162,7 +159,8 @@ function found(entry: CacheEntry | undefined, lease: Lease | undefined): CallRes
   return { type: 'found', entry: bytes, lease }
 }
 
-function resultOf(existed: boolean | undefined): CallResult {
+function resultOf(existed: boolean | undefined, { hasGivenUp }: ChangeDeadline): CallResult {
+  if (hasGivenUp) return { type: existed === true ? 'yes' : 'no', hasGivenUp }
   return existed === true ? yes : no
 }
 

@@ -65,8 +65,11 @@ export type CallResult =
   | { readonly type: 'declined' }
   /** `entry` is empty if the key has none. With a `lease`, the key has no outcome either. */
   | { readonly type: 'found'; readonly entry: Uint8Array; readonly lease: Lease | undefined }
-  /** A delete is `yes` if the key existed. A store is `no` if its lease had ended. */
-  | { readonly type: 'yes' | 'no' }
+  /**
+   * A delete is `yes` if the key existed. A store is `no` if its lease had ended. `hasGivenUp` marks a change
+   * that has ended without its node.
+   */
+  | { readonly type: 'yes' | 'no'; readonly hasGivenUp?: true }
   /** `failure` is the error as JSON. */
   | { readonly type: 'failed'; readonly failure: Uint8Array }
 
@@ -75,6 +78,8 @@ export const declined: CallResult = { type: 'declined' }
 
 const callKinds = ['read', 'store', 'change'] as const
 const resultKinds = ['declined', 'found', 'yes', 'no', 'failed'] as const
+/** This bit of a result's kind stands for `hasGivenUp`. */
+const givenUpBit = 0x80
 
 export function writeCall(writer: Writer, call: CacheCall): void {
   writer.u8(callKinds.indexOf(call.type))
@@ -125,7 +130,7 @@ export function readCall(reader: Reader): CacheCall {
 }
 
 export function writeResult(writer: Writer, result: CallResult): void {
-  writer.u8(resultKinds.indexOf(result.type))
+  writer.u8(resultKinds.indexOf(result.type) | ('hasGivenUp' in result ? givenUpBit : 0))
   if (result.type === 'failed') writeBytes(writer, result.failure)
   if (result.type !== 'found') return
   writeBytes(writer, result.entry)
@@ -134,10 +139,12 @@ export function writeResult(writer: Writer, result: CallResult): void {
 }
 
 export function readResult(reader: Reader): CallResult {
-  const type = resultKinds[reader.u8()]
+  const kind = reader.u8()
+  const type = resultKinds[kind & ~givenUpBit]
   if (type === undefined) throw new Malformed('unknown result of a cache call')
   if (type === 'failed') return { type, failure: reader.raw(reader.varint()) }
-  if (type !== 'found') return { type }
+  if (type === 'declined') return declined
+  if (type !== 'found') return kind & givenUpBit ? { type, hasGivenUp: true } : { type }
   const entry = reader.raw(reader.varint())
   return { type, entry, lease: reader.u8() === 1 ? readLease(reader) : undefined }
 }

@@ -3,6 +3,7 @@
 import { expect, test } from 'vitest'
 import { ChangeDeadline } from '../../../dist/client/cache/changes/change-deadline.js'
 import { ChangeQueue } from '../../../dist/client/cache/changes/change-queue.js'
+import { now } from '../../../dist/runtime/threads/clock.js'
 
 const fixed = (timeoutMs = 60_000) => new ChangeDeadline({ timeoutMs, isTimeoutElastic: false })
 const elastic = (timeoutMs: number) => new ChangeDeadline({ timeoutMs, isTimeoutElastic: true })
@@ -48,6 +49,17 @@ test('a delete supersedes no set, which a tier without delete must still receive
   for (let step = 0; step < 3; step++) (await next()).resolve(false)
   const results = await Promise.all(calls)
   expect([applied, results[1], results[3]]).toEqual([['set 1', 'set 3', 'delete 4'], true, true])
+})
+
+test.each([
+  { previous: 'has failed late', isMoving: false, waitedMs: 4_000, isElastic: false },
+  { previous: 'has failed at once', isMoving: false, waitedMs: 0, isElastic: true },
+  { previous: 'has succeeded late', isMoving: true, waitedMs: 4_000, isElastic: true },
+])('after a change that $previous, the holder may move the deadline: $isElastic', (row) => {
+  const deadline = new ChangeDeadline({ timeoutMs: 5_000, isTimeoutElastic: true }, now() - row.waitedMs)
+  deadline.follow(elastic(5_000), row.isMoving)
+  deadline.fixAfterFailure()
+  expect(deadline.isElastic).toBe(row.isElastic)
 })
 
 test('a change that has waited behind a long but successful one gets its whole timeout', async () => {

@@ -161,6 +161,18 @@ test('a change that the holder receives after its deadline has no effect', async
   expect(await cache.get('warm')).toBe('newer')
 })
 
+test('a delete that the holder ends without its node gives the next change no new timeout', async () => {
+  const { cache } = await open({}, { timeout: undefined })
+  onTestFinished(() => vi.restoreAllMocks())
+  const follow = vi.spyOn(ChangeDeadline.prototype, 'follow')
+  const remove = vi.spyOn(Object.getPrototypeOf(cache.context.changes), 'remove')
+  for (const hasGivenUp of [false, true]) {
+    remove.mockImplementationOnce(async (_key, deadline) => Object.assign(deadline, { hasGivenUp }) && true)
+    expect(await Promise.all([cache.delete('a'), cache.set('a', 1)])).toEqual([true, undefined])
+    expect(follow).toHaveBeenLastCalledWith(expect.anything(), !hasGivenUp)
+  }
+})
+
 test('a client whose calls are malformed loses only its own connection', async () => {
   const { cluster, port } = await open()
   port.postMessage({

@@ -10,9 +10,10 @@ const seeds = [3, 4, 6, 17, 29, 63, 73, 89, 95, 110, 119, 137, 151, 160, 167, 16
 
 /**
  * Seeds that have found a fault. In the first, a cache's superseded `delete` waited beyond its deadline. In
- * the second, a `set` behind a failed one got another timeout while the nodes hung.
+ * the others, a change behind a failed one got another timeout while the nodes hung: with shared memory, and
+ * twice through the socket.
  */
-const pinned = [30, 177]
+const pinned = [30, 177, 90_161, 90_317]
 
 describe.runIf(process.platform === 'linux')('the simulation of processes', () => {
   it.each([...seeds, ...pinned])('seed %i keeps every guarantee', async (seed) => {

@@ -30,7 +30,7 @@ interface WaitOptions {
 
 export class ChangeDeadline {
   readonly timeoutMs: Millis
-  readonly isElastic: boolean
+  isElastic: boolean
   endsAt: Millis
   /** True if the change has ended without its node. */
   hasGivenUp = false
@@ -82,14 +82,26 @@ export class ChangeDeadline {
   }
 
   /**
+   * Call this before the holder takes the change over. If the key's previous change has failed, neither the
+   * holder nor its replies to other calls may move the deadline, because the key's node may hang.
+   */
+  fixAfterFailure(): void {
+    if (!this.followsFailure || !this.hasLostTime) return
+    this.isElastic = false
+    this.latestEnd = this.endsAt
+  }
+
+  private get hasLostTime(): boolean {
+    return this.timeoutMs - timeLeft(threadClock, this.endsAt) > lostMsMax
+  }
+
+  /**
    * Sends a request with the time that is left. An undefined timeout is the cluster's elastic one, which a
    * request needs if it is to wait behind a burst.
    */
   async request<R>(send: (timeout: Millis | undefined) => Promise<R>, isInBurst = false): Promise<R> {
-    const leftMs = timeLeft(threadClock, this.endsAt)
-    const hasLostTime =
-      this.isDelayed && (this.followsFailure || !isInBurst) && this.timeoutMs - leftMs > lostMsMax
-    if (!this.isElastic || hasLostTime) return send(leftMs)
+    const isBehind = this.isDelayed && (this.followsFailure || !isInBurst) && this.hasLostTime
+    if (!this.isElastic || isBehind) return send(timeLeft(threadClock, this.endsAt))
     try {
       return await send(undefined)
     } finally {

@@ -41,7 +41,7 @@ export function setKey(
     isRare: false,
   })
   return askHolder(holder, call, deadline).then((result) =>
-    holder.existedIn(call, result) === undefined
+    holder.existedIn(call, result, deadline) === undefined
       ? setHere(context, stored, entry, deadline, keepsNumber)
       : undefined,
   )
@@ -59,6 +59,7 @@ function callOf(
 }
 
 function askHolder(holder: HolderCalls, call: ChangeCall, deadline: ChangeDeadline): Promise<CallResult> {
+  deadline.fixAfterFailure()
   return deadline.wait(holder.change(call), 'the holder process', {
     progress: holder.progress,
     extraMs: fenceMsMax,
@@ -109,7 +110,7 @@ export function removeKey(
   if (!holder?.isUsable) return removeHere(context, stored, deadline, isRare)
   const call = callOf(context, holder, stored, noBytes, deadline, { renumbers: false, isRare })
   return askHolder(holder, call, deadline).then(
-    (result) => holder.existedIn(call, result) ?? removeHere(context, stored, deadline, isRare),
+    (result) => holder.existedIn(call, result, deadline) ?? removeHere(context, stored, deadline, isRare),
   )
 }
 

@@ -109,11 +109,19 @@ export class HolderCalls {
     return this.calls.send(call)
   }
 
-  /** Returns whether the key of a delete existed, or undefined if the holder has declined the change. */
-  existedIn({ entry, isRare }: ChangeCall, result: CallResult): boolean | undefined {
+  /**
+   * Returns whether the key of a delete existed, or undefined if the holder has declined the change. It tells
+   * `deadline` whether the change has ended without its node.
+   */
+  existedIn(
+    { entry, isRare }: ChangeCall,
+    result: CallResult,
+    deadline: { hasGivenUp: boolean },
+  ): boolean | undefined {
     if (result.type === 'failed')
       throw errorOfFailure(JSON.parse(Buffer.from(result.failure).toString()) as Failure)
     if (result.type === 'declined') return undefined
+    if ('hasGivenUp' in result) deadline.hasGivenUp = true
     // The holder counts the writes that take a message.
     const isInFront =
       this.path.bucket.properties.durability === 'memory' && entry.length < limits.frontLogBytesMax
