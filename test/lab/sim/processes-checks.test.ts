@@ -107,6 +107,16 @@ describe('a call', () => {
     expect(broken(calls, [fault('pause-nodes', 0, 12_000)])).toEqual(['a call waits for nodes that hang'])
   })
 
+  it('may wait beside hanging nodes for the updates of its bucket that write nothing', () => {
+    const faults = [fault('pause-nodes', 0, 12_000)]
+    const behind = (space) => [
+      call(ann, 'readByUpdate', 0, 6_000, { space }),
+      set(ann, 1, 1, 11_000, { space: 'b' }),
+    ]
+    expect(broken(behind('b'), faults)).not.toContain('a call waits for nodes that hang')
+    expect(broken(behind('other'), faults)).toContain('a call waits for nodes that hang')
+  })
+
   it('may fail beside a severe fault, but not beside a mild one', () => {
     const calls = [set(ann, 1, 10, 20, failure('overloaded'))]
     expect(broken(calls, [fault('pause-nodes', 0, 6_000)])).toEqual([])

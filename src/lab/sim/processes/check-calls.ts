@@ -67,13 +67,20 @@ function outlastsHang(call: Call, history: History): boolean {
   // A holder that resumes responds to a cache's calls, even if its nodes still hang.
   const resumed = faults.filter(({ kind, until }) => kind === 'pause-holder' && until < call.endedAt)
   const answeredAt = call.extraMs === undefined ? 0 : Math.max(0, ...resumed.map(({ until }) => until))
-  return faults.some(
-    ({ kind, from, until }) =>
-      (kind === 'pause-nodes' || kind === 'pause-holder') &&
-      Math.min(until, call.endedAt) -
-        Math.max(from, call.startedAt, kind === 'pause-nodes' ? answeredAt : 0) >
-        limitMs,
-  )
+  return faults.some(({ kind, from, until }) => {
+    if (kind !== 'pause-nodes' && kind !== 'pause-holder') return false
+    const end = Math.min(until, call.endedAt)
+    const start = Math.max(from, call.startedAt, kind === 'pause-nodes' ? answeredAt : 0)
+    return end - Math.max(start, lastReadingUpdate(call, end, history)) > limitMs
+  })
+}
+
+/** An update that writes nothing needs no node, so the queue of its bucket may drain while they hang. */
+function lastReadingUpdate({ client, space }: Call, until: Millis, history: History): Millis {
+  const isAhead = (other: Call) => other.client === client && other.space === space
+  return history.calls
+    .filter((other) => other.name === 'readByUpdate' && other.outcome === 'ok' && isAhead(other))
+    .reduce((last, { endedAt }) => (endedAt <= until ? Math.max(last, endedAt) : last), 0)
 }
 
 function isExcused(call: Call, history: History): boolean {

@@ -27,8 +27,14 @@ const overbooking = 1.5
 const budgetMin = 2 ** 20
 const staleMs: Millis = 2_000
 const readMsMax: Millis = 2_000
-/** A call may also wait five seconds for the loader of a blocked thread, and for two other loaders. */
-const loadMsMax: Millis = 2 * readMsMax + 5_000 + 2 * loaderMsMax
+const openingMsMax: Millis = 10_000
+/** While the nodes respond, a kept cache opens within this time. */
+const openedWithinMs: Millis = 250
+/**
+ * A call may also wait for two other loaders, and for a load that holds its lease: five seconds if its thread
+ * is blocked, and two more if it writes its value and then its outcome to nodes that hang.
+ */
+const loadMsMax: Millis = 2 * readMsMax + 7_000 + 2 * loaderMsMax
 /** A change may take this long after its `timeout` to remove the old value. */
 const change = { writes: nothing, extraMs: 1_000 }
 
@@ -86,7 +92,22 @@ export class CacheWorkload implements Workload {
   ): Promise<Call> {
     const { history, space } = this.context
     const cache = this.caches.get(client) as Cache<Value>
-    return history.record(client, { space, name, key, ...more }, (call) => act(cache, call))
+    const opening = more.boundMs !== undefined &&
+      this.mayBeOpening(client) && { boundMs: more.boundMs + openingMsMax }
+    return history.record(client, { space, name, key, ...more, ...opening }, (call) => act(cache, call))
+  }
+
+  /** A kept cache reads its invalidations from each holder, and waits for the nodes that pause meanwhile. */
+  private mayBeOpening({ openedAt, thread }: Client): boolean {
+    let readyAt = openedAt + openedWithinMs
+    for (const { kind, from, until } of this.context.history.disturbances)
+      if (
+        kind === 'hand-over' ||
+        kind === 'kill-holder' ||
+        (kind.startsWith('pause-node') && from <= readyAt)
+      )
+        readyAt = Math.max(readyAt, until + openedWithinMs)
+    return this.facts.isKept && thread.system.now < readyAt
   }
 
   private tagsOf(...keys: readonly string[]): { tags?: string[] } {
