@@ -212,7 +212,11 @@ export class EntryChanges {
 
   /** Waits for the rows of an invalidation. With an elastic timeout, they may wait in a burst. */
   confirmKept(kept: Promise<void>, deadline: ChangeDeadline): Promise<void> {
-    return deadline.request((timeout) => (timeout === undefined ? kept : this.confirm(kept, deadline)))
+    const isInBurst = this.core.current.requests.waiting > 0
+    return deadline.request(
+      (timeout) => (timeout === undefined ? kept : this.confirm(kept, deadline)),
+      isInBurst,
+    )
   }
 
   /**
@@ -226,12 +230,12 @@ export class EntryChanges {
     const isOptional = properties.durability === 'memory' && !current.caches.isOwner
     const waitMs = isOptional ? clearWaitMsMax : Math.max(clearWaitMsMax, deadline.endsAt - now())
     try {
-      await within(current.beginGeneration(name, now() + waitMs - (clearWaitMsMax - dropMsMax)), {
-        ms: waitMs,
-      })
+      const dropped = current.beginGeneration(name, now() + waitMs - (clearWaitMsMax - dropMsMax))
+      if ((await within(dropped, { ms: waitMs })) !== undefined) return
     } catch (error) {
       rethrowUnlessStoreFailure(error)
     }
+    deadline.noteDelay()
   }
 }
 
