@@ -8,12 +8,19 @@ import { runProcesses } from '../../../dist/lab/sim/processes/run-processes.js'
 /** Cheap seeds that together have every workload, every habit and every kind of fault. */
 const seeds = [3, 4, 6, 17, 29, 63, 73, 89, 95, 110, 119, 137, 151, 160, 167, 168, 174, 175, 181, 187]
 
-/**
- * Seeds that have found a fault. In the first, a cache's superseded `delete` waited beyond its deadline. In
- * the others, a change behind a failed one got another timeout while the nodes hung: with shared memory, and
- * twice through the socket.
- */
-const pinned = [30, 177, 90_161, 90_317]
+/** Seeds that have found a fault. */
+const pinned = [
+  // A cache's superseded `delete` waited beyond its deadline.
+  30,
+  // A change behind a failed one got another timeout: with shared memory, and twice through the socket.
+  177, 90_161, 90_317,
+  // A call joined a load whose key had been deleted while its write waited for a paused holder.
+  101_669,
+  // A socket client joined its own load after another process had set the key beside a paused holder.
+  110_586,
+  // The `clear` of a kept cache took two timeouts beside a paused holder.
+  110_789,
+]
 
 describe.runIf(process.platform === 'linux')('the simulation of processes', () => {
   it.each([...seeds, ...pinned])('seed %i keeps every guarantee', async (seed) => {

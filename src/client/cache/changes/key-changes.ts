@@ -5,6 +5,7 @@
 // Invariant: all steps of a change share its deadline.
 
 import { type CallResult, type ChangeCall, noBytes } from '../../../runtime/relay/call-codec.js'
+import { Leases } from '../../../runtime/threads/leases.js'
 import type { KeyInput } from '../../api/api.js'
 import { type Entries, rethrowUnlessStoreFailure } from '../store/entries.js'
 import type { CacheEntry } from '../store/entry.js'
@@ -13,7 +14,7 @@ import type { StoredKey } from '../store/key-space.js'
 import type { CacheTables } from '../thread/tables.js'
 import { type ChangeDeadline, fenceMsMax } from './change-deadline.js'
 import type { EntryChanges } from './entry-changes.js'
-import { revokeLoad } from './revocation.js'
+import { fenceLoad, revokeLoad } from './revocation.js'
 
 export interface ChangeContext {
   readonly tables: CacheTables
@@ -139,16 +140,23 @@ function removeRevoked(
   return outcome === undefined ? existed : Promise.all([existed, outcome]).then(() => existed)
 }
 
-/** The load is still waiting for its node. A socket client cannot fence without the holder either. */
+/**
+ * The load is still waiting for its node. It must lose its lease too, or later calls would join it and
+ * receive the deleted value. A socket client cannot fence without the holder either.
+ */
 async function fenceInstead(
-  { tables, entries, changes }: ChangeContext,
-  { key, text }: StoredKey,
+  context: ChangeContext,
+  stored: StoredKey,
   deadline: ChangeDeadline,
   error: unknown,
 ): Promise<boolean> {
   rethrowUnlessStoreFailure(error)
-  if (tables.areCopies) throw error
+  const { leases } = context.tables
+  if (!(leases instanceof Leases)) throw error
   deadline.hasGivenUp = true
-  await changes.confirm(entries.fenceWithOutcome(key, text), deadline)
+  await context.changes.confirm(
+    fenceLoad(context, stored, leases.voidUnlessStoring(stored.leaseKey)),
+    deadline,
+  )
   return true
 }

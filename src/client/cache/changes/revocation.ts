@@ -38,8 +38,8 @@ function revoke(context: Context, key: StoredKey): Promise<number | undefined> |
   })
 }
 
-/** Voids whatever the stopped holder of this lease may still store, and frees the key for other loads. */
-export async function fenceLoad({ tables, entries }: Context, key: StoredKey, lease: Lease): Promise<void> {
+/** Voids whatever the holder of this lease may still store, and frees the key for other loads. */
+export async function fenceLoad({ tables, entries }: Context, key: StoredKey, lease?: Lease): Promise<void> {
   await entries.fenceWithOutcome(key.key, key.text)
-  tables.leases.release(lease)
+  if (lease !== undefined) tables.leases.release(lease)
 }

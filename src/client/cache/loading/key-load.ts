@@ -194,6 +194,18 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
     return lease === undefined || this.context.tables.leases.isValid(lease)
   }
 
+  /**
+   * Whether the key may have changed without `isCurrent` showing it. A socket client does not see what other
+   * threads change in shared memory while the holder hangs.
+   */
+  get mayBeOutdated(): boolean {
+    const { tables } = this.context
+    if (tables.isDetached || tables.breaker.isOpen(holder)) return true
+    const { awaited, lease = awaited } = this.claim
+    const hasLoaderStarted = 'dueAt' in this.phase
+    return lease === undefined && hasLoaderStarted
+  }
+
   /** False if the load has its result, was cancelled, or is overdue. */
   get isRunning(): boolean {
     const { phase } = this

@@ -1,8 +1,9 @@
 // The slow path of `getOrSet`, for calls that found no fresh value in shared memory (hits.ts). It reads the
 // entry from the nodes, and serves it, refreshes it in the background, or waits for a load (key-load.ts).
 //
-// Invariant: between two holders, a call uses only a load that started after it did, because no lease reveals
-// a `delete`. It lets an earlier load finish first, so a key still has one loader at a time in this thread.
+// Invariant: if no lease would reveal a `delete`, as between two holders, a call uses only a load that
+// started after it did. It lets an earlier load finish first, so a key still has one loader at a time in this
+// thread.
 
 import type { Millis } from '../../../base/units.js'
 import type { LeaseTerms } from '../../../runtime/relay/call-codec.js'
@@ -91,7 +92,7 @@ export class Misses<T> {
       const request = this.requestOf(call, mode === 'load' ? cacheWall() - 1 : 0)
       const fallbackAt = state === 'grace' ? now() + settings.patience : undefined
       const load = this.joinLoad(request, 'call')
-      const isTooOld = load.sequence <= loadsStarted && this.context.tables.isDetached
+      const isTooOld = load.sequence <= loadsStarted && load.mayBeOutdated
       return { type: 'joined', request, load, isTooOld, caches, startNumber, fallbackAt }
     }
     counts.count(state === 'fresh' ? 'hits' : 'staleHits')

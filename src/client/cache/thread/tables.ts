@@ -172,7 +172,7 @@ export class CacheTables {
     throw new RingspunError('deadline', `the next holder process did not respond within ${reattachMsMax} ms`)
   }
 
-  /** Brings copied tables up to date, unless the holder is unresponsive and so cannot have changed them. */
+  /** Brings copied tables up to date, unless the holder is unresponsive. */
   async catchUp(): Promise<void> {
     // The holder may just have resumed. The event loop reads the socket between these two callbacks.
     if (this.breaker.isOpen(holder)) await new Promise((resolve) => setImmediate(() => setImmediate(resolve)))
