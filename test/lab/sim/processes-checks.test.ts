@@ -111,7 +111,7 @@ describe('a call', () => {
     const faults = [fault('pause-nodes', 0, 12_000)]
     const behind = (space) => [
       call(ann, 'readByUpdate', 0, 6_000, { space }),
-      set(ann, 1, 1, 11_000, { space: 'b' }),
+      set(ann, 1, 1, 11_000, { space: 'b', pausedMs: 10_000 }),
     ]
     expect(broken(behind('b'), faults)).not.toContain('a call waits for nodes that hang')
     expect(broken(behind('other'), faults)).toContain('a call waits for nodes that hang')
