@@ -55,10 +55,10 @@ test.each([
   { previous: 'has failed late', isMoving: false, waitedMs: 4_000, isElastic: false },
   { previous: 'has failed at once', isMoving: false, waitedMs: 0, isElastic: true },
   { previous: 'has succeeded late', isMoving: true, waitedMs: 4_000, isElastic: true },
-])('after a change that $previous, the holder may move the deadline: $isElastic', (row) => {
+])('after a change that $previous, the holder may move the deadline: $isElastic', async (row) => {
   const deadline = new ChangeDeadline({ timeoutMs: 5_000, isTimeoutElastic: true }, now() - row.waitedMs)
   deadline.follow(elastic(5_000), row.isMoving)
-  deadline.fixAfterFailure()
+  await deadline.wait(Promise.resolve(), 'the holder process', { progress: () => 0 })
   expect(deadline.isElastic).toBe(row.isElastic)
 })
 

@@ -12,8 +12,8 @@ const seeds = [3, 4, 6, 17, 29, 63, 73, 89, 95, 110, 119, 137, 151, 160, 167, 16
 const pinned = [
   // A cache's superseded `delete` waited beyond its deadline.
   30,
-  // A change behind a failed one got another timeout: with shared memory, and twice through the socket.
-  177, 90_161, 90_317,
+  // A change behind a failed one got another timeout: with shared memory, and through the socket.
+  177, 90_161, 90_317, 121_501,
   // A call joined a load whose key had been deleted while its write waited for a paused holder.
   101_669,
   // A socket client joined its own load after another process had set the key beside a paused holder.

@@ -87,10 +87,10 @@ export class ChangeDeadline {
   }
 
   /**
-   * Call this before the holder takes the change over. If the key's previous change has failed, neither the
-   * holder nor its replies to other calls may move the deadline, because the key's node may hang.
+   * If the key's previous change has failed, its node may hang. Neither the holder nor its replies may then
+   * move the deadline.
    */
-  fixAfterFailure(): void {
+  private fixAfterFailure(): void {
     if (!this.followsFailure || !this.hasLostTime) return
     this.isElastic = false
     this.latestEnd = this.endsAt
@@ -118,6 +118,7 @@ export class ChangeDeadline {
   /** Resolves like `work`, or fails at the deadline. `subject` names what has not responded. */
   wait<R>(work: Promise<R>, subject: string, { progress, extraMs = 0 }: WaitOptions = {}): Promise<R> {
     this.isDelayed = true
+    if (progress !== undefined) this.fixAfterFailure()
     const startedAt = now()
     let seen = progress?.()
     const update = (at: Millis) => {

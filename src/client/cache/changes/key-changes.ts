@@ -60,7 +60,6 @@ function callOf(
 }
 
 function askHolder(holder: HolderCalls, call: ChangeCall, deadline: ChangeDeadline): Promise<CallResult> {
-  deadline.fixAfterFailure()
   return deadline.wait(holder.change(call), 'the holder process', {
     progress: holder.progress,
     extraMs: fenceMsMax,
