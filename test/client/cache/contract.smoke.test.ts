@@ -211,3 +211,18 @@ test('a value that exceeds the budget removes only the old value of its key, wit
   expect(cache.stats()).toMatchObject({ entries: 100, evictions: 2 })
   expect(logged).toEqual([expect.stringContaining('the cache pages does not keep a value')])
 })
+
+test('the clear of a kept cache excuses a pause of its own thread', async () => {
+  const cluster = await openSmall({ threads: 0, nodes: 1, timeout: 500, dir: folderOfFile('paused-clear-') })
+  const cache = cluster.cache('pages', { keep: 'restart' })
+  await cache.set('a', 1)
+  vi.spyOn(cluster.core.current, 'beginGeneration').mockImplementationOnce(async () => {
+    await new Promise(setImmediate)
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_600)
+    return true
+  })
+  const { bucket } = cache.context.entries.valuePath
+  vi.spyOn(bucket, 'put').mockImplementationOnce(() => new Promise((resolve) => setTimeout(resolve, 100)))
+  await cache.clear()
+  expect(await cache.get('a')).toBeUndefined()
+})

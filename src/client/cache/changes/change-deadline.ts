@@ -67,11 +67,6 @@ export class ChangeDeadline {
     this.endsAt = Math.max(this.endsAt, Math.min(this.latestEnd, time))
   }
 
-  /** Notes that a step outside this class has used up time without a response. */
-  noteDelay(): void {
-    this.isDelayed = true
-  }
-
   /** Starts the timeout again, after a wait for a tier. */
   restart(): void {
     this.endsAt = Math.max(this.endsAt, now() + this.timeoutMs)

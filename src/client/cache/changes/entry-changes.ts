@@ -231,11 +231,11 @@ export class EntryChanges {
     const waitMs = isOptional ? clearWaitMsMax : Math.max(clearWaitMsMax, deadline.endsAt - now())
     try {
       const dropped = current.beginGeneration(name, now() + waitMs - (clearWaitMsMax - dropMsMax))
-      if ((await within(dropped, { ms: waitMs })) !== undefined) return
+      const response = await deadline.wait(within(dropped, { ms: waitMs }), 'the store', { extraMs: waitMs })
+      if (response !== undefined) deadline.noteProgress()
     } catch (error) {
       rethrowUnlessStoreFailure(error)
     }
-    deadline.noteDelay()
   }
 }
 
