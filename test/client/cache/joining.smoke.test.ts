@@ -1,7 +1,9 @@
 // Tests that a call never joins a load from before a delete, even if the delete cannot revoke its lease.
 
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { RingspunError } from '../../../dist/base/errors.js'
 import { holder } from '../../../dist/client/cache/thread/circuit-breaker.js'
+import { attachRelayed } from '../../runtime/relay/attach-relayed.js'
 import { openSmall } from '../helpers.js'
 
 async function open() {
@@ -53,4 +55,22 @@ test.each([
   setImmediate(origin.pass, 'old')
   expect([...(await earlier), ...(await later)]).toEqual(['old', 'old', 'new', 'new'])
   expect([oldLoader.mock.calls.length, newLoader.mock.calls.length]).toEqual([1, 1])
+})
+
+test('a batch without leases loads a repeated key once', async () => {
+  const cache = await open()
+  vi.spyOn(cache.context.tables, 'takeLease').mockReturnValue(undefined)
+  const keys = Array.from({ length: 600 }, (_, at) => `${at % 300}`)
+  const loader = vi.fn((missing) => missing)
+  expect(await cache.getOrSetMany(keys, loader)).toEqual(keys)
+  expect(loader.mock.calls.flat(2).filter((key) => typeof key === 'string')).toHaveLength(300)
+})
+
+test("a socket client whose read has failed first learns of the holder's changes", async () => {
+  const cluster = await openSmall({ threads: 0, nodes: 1, routing: 'server' })
+  onTestFinished(() => vi.restoreAllMocks())
+  const { entries, tables } = (await attachRelayed(cluster)).client.cache('pages').context
+  vi.spyOn(entries.valuePath.bucket, 'get').mockRejectedValue(new RingspunError('deadline', 'too late'))
+  const catchUp = vi.spyOn(Object.getPrototypeOf(tables), 'catchUp')
+  expect([await entries.read('a'), catchUp.mock.calls.length]).toEqual([undefined, 1])
 })

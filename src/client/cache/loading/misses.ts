@@ -92,7 +92,8 @@ export class Misses<T> {
       const request = this.requestOf(call, mode === 'load' ? cacheWall() - 1 : 0)
       const fallbackAt = state === 'grace' ? now() + settings.patience : undefined
       const load = this.joinLoad(request, 'call')
-      const isTooOld = load.sequence <= loadsStarted && load.mayBeOutdated
+      const isOfSameBatch = typeof call.loader !== 'function' && load.request.loader === call.loader
+      const isTooOld = load.sequence <= loadsStarted && !isOfSameBatch && load.mayBeOutdated
       return { type: 'joined', request, load, isTooOld, caches, startNumber, fallbackAt }
     }
     counts.count(state === 'fresh' ? 'hits' : 'staleHits')

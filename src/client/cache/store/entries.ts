@@ -264,20 +264,17 @@ export class Entries {
       const get = () => continued(this.core, () => bucket.get(key, { timeout: storeMsMax }))
       // No other node has the entries of a memory-only cache.
       const result = this.usesFront && caches.isDown(node) ? undefined : await caches.breaker.guard(node, get)
-      if (result === undefined) {
-        this.counts.count('skippedRequests')
-        // The response would have brought the deletions and invalidations that precede this call.
-        if (caches.areCopies) await caches.catchUp()
-        return undefined
-      }
-      const { value } = result
-      return value === undefined ? missingEntry : this.received(key, hash, new CacheEntry(value))
+      if (result?.value !== undefined) return this.received(key, hash, new CacheEntry(result.value))
+      if (result !== undefined) return missingEntry
+      this.counts.count('skippedRequests')
     } catch (error) {
       rethrowUnlessStoreFailure(error)
       if (mayRetry && now() - startedAt > pausedAfterMs) return this.fetch(bucket, key, hash, false)
       if (error.code === 'deadline' || error.code === 'expired') this.counts.count('skippedRequests')
-      return undefined
     }
+    // The response would have brought the deletions and invalidations that precede this call.
+    if (caches.areCopies) await caches.catchUp()
+    return undefined
   }
 
   /** Stores a loaded entry without a message, if there is room and `mayStore` allows it. */
