@@ -68,6 +68,11 @@ test('another workload has service times by operation type, but only at a given 
   expect(lines().join()).not.toContain('SERVICE')
 })
 
+test('only the main table has a row for all operations', () => {
+  const lines = render([reportOf('a', steady({ get: 1, put: 2 }), 2)]).map(cellsOf)
+  expect(lines.filter((line) => line.startsWith('all|'))).toHaveLength(1)
+})
+
 test("a comparison ends with the ratios of the service times, which the generator's delay does not shrink", () => {
   const lines = render([cache, redis])
   const last = lines.slice(lines.lastIndexOf('') + 1)

@@ -55,12 +55,13 @@ function serviceTimeLines(reports: readonly LoadReport[]): string[] {
 
 /**
  * Shows the service times beside the latencies: for a cache by outcome, and for another open loop by
- * operation type. In a closed loop, the two hardly differ.
+ * operation type. In a closed loop, the two hardly differ. Only the main table has a row `all`, for scripts
+ * to find.
  */
 export function serviceTimeTable({ outcomes, latencies, serviceTimes, arrivals }: LoadReport): Table {
   const types = Object.keys((arrivals && serviceTimes) ?? {})
   const byType = types
-    .filter((type) => type !== 'all' || types.length > 2)
+    .filter((type) => type !== 'all')
     .map((type) => [type, { latency: latencies[type], serviceTime: serviceTimes[type] }] as const)
   const rows = (outcomes === undefined ? byType : Object.entries(outcomes)).flatMap(
     ([name, { latency, serviceTime }]) => {
