@@ -30,7 +30,7 @@ describe.each(['memory', 'socket'] as const)('with the transport %s', (transport
     return { cluster, options, signal, logs }
   }
 
-  test('calls share a loader while the holder is suspended, but not after a later delete', async () => {
+  test('a key has one loader while the holder is suspended, and a new one after a later delete', async () => {
     const { cluster, options, signal, logs } = await open()
     const { callers, origin } = await openCallers(options, 2, 'users')
     // With shared memory, only a kept cache depends on the holder.
@@ -63,7 +63,9 @@ describe.each(['memory', 'socket'] as const)('with the transport %s', (transport
     await callers[0]?.do('delete', { key: 'ann' })
     expect(await cache.getOrSet('ann', () => 'new')).toBe('new')
     finish('old')
-    expect([await first, await second, load.mock.calls.length]).toEqual(['old', 'old', 1])
+    // A socket client cannot know whether another process had changed the key before its second call.
+    const shared = transport === 'memory' ? 'old' : 'new'
+    expect([await first, await second, load.mock.calls.length]).toEqual(['old', shared, 1])
     await logs('use node 1 again')
     expect(await cache.getOrSet('ann', () => 'new')).toBe('new')
     expect(await cache.get('hit')).toBe('cached')
