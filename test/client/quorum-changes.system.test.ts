@@ -88,6 +88,38 @@ test('a new default n copies only the buckets that follow it, even without optio
   await expectValues(second.bucket('users'), 'value')
 })
 
+/** Writes with one default n, deletes a store, and opens the directory with another. */
+async function openWithoutStore(before: number, after: number) {
+  const dir = temporary()
+  const first = await openCluster({ ...options, dir, n: before })
+  await fill(first.bucket('users'), 'value')
+  await first.close()
+  rmSync(join(dir, 'node-2'), { recursive: true })
+  return openCluster({ ...options, dir, n: after })
+}
+
+test.each([
+  [3, 1],
+  [2, 3],
+])('a missing store loses nothing if the default n changes from %i to %i', async (before, after) => {
+  const cluster = await openWithoutStore(before, after)
+  const bucket = cluster.bucket('users')
+  await bucket.deleteMany(keys.slice(100))
+  await expectValues(bucket, 'value', keys.slice(0, 100))
+  await until('the copy has ended', () => cluster.status().partitionsToCopy === 0)
+  await expectValues(bucket, 'value', keys.slice(0, 100))
+})
+
+test('the keys of a missing store do not read as absent if the default n rises from 1', async () => {
+  const bucket = (await openWithoutStore(1, 3)).bucket('users')
+  const outcomeOf = (key: string) =>
+    bucket.get(key).then(
+      ({ value }) => value,
+      ({ code }) => code,
+    )
+  expect(new Set(await Promise.all(keys.map(outcomeOf)))).toEqual(new Set(['value', 'data-lost']))
+})
+
 test('counters keep their sums, and a bucket can become exact or be dropped during a change', async () => {
   const cluster = await openCluster({ ...options, dir: temporary(), n: 1 })
   const increment = () => Promise.all(keys.map((key) => cluster.bucket('sums').counter(key).add(1)))

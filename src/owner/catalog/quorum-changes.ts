@@ -38,6 +38,8 @@ export interface QuorumPorts {
 export class QuorumChanges {
   /** Every change creates a new value, which voids a copy that is in progress. */
   private readonly joint = new Map<string, ReadQuorum>()
+  /** For each bucket in transition, the smallest n with which a stored version may have been written. */
+  private readonly writtenWith = new Map<string, number>()
   private lowered = new Set<string>()
   private pass: Promise<void> | undefined
   private isRunning = false
@@ -50,24 +52,30 @@ export class QuorumChanges {
     return [...this.joint.values()].reduce((most, { n }) => Math.max(most, n), 0)
   }
 
+  /** Returns the number of replicas to which every write of the bucket was sent. */
+  replicasWritten(name: string): number {
+    return this.writtenWith.get(name) ?? this.ports.buckets.inspect(name).n
+  }
+
   /** Finds the unfinished transitions, and those that new defaults require. Returns true for new defaults. */
   load(): boolean {
     const { buckets, store } = this.ports
     const { defaults } = buckets.settings
     const record = store?.load() ?? { defaults: [], joint: [], lowered: [] }
     const earlier = record.defaults.filter(({ n, r }) => n !== defaults.n || r !== defaults.r)
+    const areDefaultsUnused = earlier.length === record.defaults.length
     const stored = new Map(record.joint)
     for (const [name, given] of buckets.allGiven()) {
       const to = buckets.get(name)
       const befores = earlier.map((each) => ({ ...fitDefaults({ ...defaults, ...each }, given), ...given }))
-      const froms = [
-        stored.get(name) ?? stored.get(otherBuckets) ?? [],
-        befores.filter((from) => needsTransition(from, to)),
-      ].flat()
+      const unfinished = stored.get(name) ?? stored.get(otherBuckets)
+      const froms = [unfinished ?? [], befores.filter((from) => needsTransition(from, to))].flat()
       if (froms.length === 0 || !hasTunableQuorums(name, to)) continue
       // An earlier release may have written with the new quorums, and the reads must find those writes too.
       const n = Math.min(this.ports.nodes(), Math.max(to.n, ...froms.map((from) => from.n)))
       this.begin(name, { n, r: Math.max(...[to, ...froms].map((each) => each.r + n - each.n)) }, to)
+      const used = areDefaultsUnused && unfinished === undefined ? befores : [...befores, to]
+      this.writtenWith.set(name, Math.min(...used.map((each) => each.n)))
     }
     this.lowered = new Set(record.lowered)
     for (const name of this.lowered) this.publish(name)
@@ -98,6 +106,7 @@ export class QuorumChanges {
     assert(joint.n - joint.r <= current.n - current.r, 'a joint read skips no more replicas than an old read')
     yield* this.save(new Map(this.joint).set(name, joint))
     this.begin(name, joint, to)
+    if (!this.writtenWith.has(name)) this.writtenWith.set(name, from.n)
     void this.work()
   }
 
@@ -115,6 +124,7 @@ export class QuorumChanges {
     const isTunable = own !== undefined && hasTunableQuorums(name, own)
     if (!isTunable) for (const names of [this.joint, this.lowered]) names.delete(name)
     const joint = this.joint.get(name)
+    if (joint === undefined) this.writtenWith.delete(name)
     if (joint === undefined && !this.lowered.has(name) && table.of(bucketPrefix(name)) === undefined) return
     const isMemoryOnly = own?.durability === 'memory'
     // The entry outlasts the transition, because a slow client may still send requests with the old n.

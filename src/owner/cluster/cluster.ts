@@ -121,6 +121,7 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
       joined: (node) => this.attached.nodeJoined(node),
       resized: () => this.managed.review(),
       isClosing: () => this.closing !== undefined,
+      replicasWritten: (name) => this.quorums.replicasWritten(name),
     })
     this.catalog.memberCount = () => this.nodes.membership.memberCount
     this.quorums = this.createQuorums(stored.lastCopies)

@@ -55,6 +55,7 @@ interface NodePorts {
   /** Called when the number of nodes has changed, or is about to fall. */
   readonly resized: () => void
   readonly isClosing: () => boolean
+  readonly replicasWritten: (bucket: string) => number
 }
 
 export class LocalNodes {
@@ -177,7 +178,7 @@ export class LocalNodes {
       removeNodeDirectory:
         stores &&
         ((node: NodeId, renews: boolean) => stores.queue.run(stores.steps.removeNode(node, renews))),
-      repair: stores && repairOptionsOf(stores, this.catalog),
+      repair: stores && repairOptionsOf(stores, this.catalog, this.ports.replicasWritten),
       store: settings.store ?? 'rocksdb',
       newborn: stores === undefined || stores.created,
       messageBytesMax,

@@ -15,14 +15,21 @@ import { missingFrom } from '../catalog/migration.js'
 
 const feature = 'repair'
 
-export function repairOptionsOf(directory: DataDirectory, buckets: Buckets): RepairOptions {
+/** Returns the number of replicas that can vouch for a bucket. It differs from n while n is changing. */
+type ReplicasOf = (name: string) => number
+
+export function repairOptionsOf(
+  directory: DataDirectory,
+  buckets: Buckets,
+  replicasOf: ReplicasOf,
+): RepairOptions {
   const generationOf = (name: string) => buckets.generations.stored.get(name) ?? 0
   return {
     record: readDamageRecord(directory),
     write: (record) => writeRecord(directory, record),
     nodeDirectory: (node) => directory.nodeDirectory(node),
     isCleared: (prefix) => generationOfPrefix(prefix.slice(0, -1)) < generationOf(bucketOf(prefix as Key)),
-    buckets: () => durableBuckets(directory, buckets),
+    buckets: () => durableBuckets(directory, buckets, replicasOf),
     clearCaches(matches) {
       const names = persistentCaches(buckets, matches)
       if (names.length > 0) buckets.queue.runNow(buckets.generations.beginUnconfirmed(names))
@@ -35,11 +42,15 @@ export function storedPrefix(buckets: Buckets, name: string): string {
   return bucketPrefix(name, buckets.generations.stored.get(name) ?? 0)
 }
 
-export function durableBuckets({ identity }: DirectoryFiles, buckets: Buckets): DurableBucket[] {
-  const durable = buckets.names().flatMap((name): DurableBucket[] => {
-    const { n, durability } = buckets.inspect(name)
-    return isCacheBucket(name) || durability === 'memory' ? [] : [{ prefix: storedPrefix(buckets, name), n }]
-  })
+export function durableBuckets(
+  { identity }: DirectoryFiles,
+  buckets: Buckets,
+  replicasOf: ReplicasOf = (name) => buckets.inspect(name).n,
+): DurableBucket[] {
+  const durable = buckets
+    .names()
+    .filter((name) => !isCacheBucket(name) && buckets.inspect(name).durability !== 'memory')
+    .map((name) => ({ prefix: storedPrefix(buckets, name), n: replicasOf(name) }))
   // The first releases did not list every bucket that has objects.
   const mayHaveOthers = missingFrom(buckets) !== undefined && identity.createdBy === '0.1.0'
   return mayHaveOthers ? [...durable, { prefix: '', n: buckets.settings.defaults.n }] : durable

@@ -53,7 +53,7 @@ test('a copy merges the existing version into the disks of all replicas, and cre
 })
 
 describe("an application's bucket", () => {
-  function open() {
+  function open(record = {}) {
     const disk = new FakeDisk()
     const table = new DeciderTable(createDeciderTable(1)).changed
     const world = {
@@ -73,7 +73,7 @@ describe("an application's bucket", () => {
       buckets,
       table,
       store: {
-        load: () => ({ defaults: [], joint: [], lowered: [] }),
+        load: () => ({ defaults: [], joint: [], lowered: [], ...record }),
         *save({ joint }) {
           yield* disk.sync()
           world.storedJoint = [...joint]
@@ -149,6 +149,38 @@ describe("an application's bucket", () => {
     await changes.finish()
     expect([world.copies, isJoint()]).toEqual([[4, 5], false])
   })
+
+  test.each([[[1]], [[5]], [[5, 1]], [[1, 5]]])(
+    'relies on its old replicas until n has changed to %j',
+    async (steps) => {
+      const { buckets, changes, world } = open()
+      await changes.start()
+      world.isSettled = false
+      for (const n of steps) buckets.set('b', { n, r: 1, w: n })
+      await changes.finish()
+      expect(changes.replicasWritten('b')).toBe(3)
+      world.isSettled = true
+      await changes.finish()
+      expect(changes.replicasWritten('b')).toBe(steps.at(-1))
+    },
+  )
+
+  test.each([
+    { expected: 5, defaults: [5] },
+    { expected: 1, defaults: [1] },
+    { expected: 4, defaults: [5, 4] },
+    // An earlier release may have written with today's default, which is 3.
+    { expected: 3, defaults: [5, 3] },
+    { expected: 3, defaults: [5], joint: [['follower', { n: 5, r: 4 }]] },
+  ])(
+    'relies on $expected replicas after runs with the default n $defaults',
+    ({ expected, defaults, joint = [] }) => {
+      const { buckets, changes } = open({ defaults: defaults.map((n) => ({ n, r: 1 })), joint })
+      buckets.get('follower')
+      changes.load()
+      expect([changes.replicasWritten('follower'), changes.replicasWritten('b')]).toEqual([expected, 3])
+    },
+  )
 })
 
 describe('a managed bucket', () => {
