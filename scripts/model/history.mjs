@@ -40,6 +40,8 @@ const fixedIn = {
   keepExpiryOfSiblings: '0.7.0',
   // A backup recorded the number of nodes at the last open.
   restoreSize: '0.7.0',
+  // An open that lowered the default n to 1 took a missing store for lost data.
+  lowerAfterLoss: '0.8.0',
 }
 
 /** Describes the build in a folder. */
@@ -84,7 +86,7 @@ function planRuns({ fitsInMemory, nodes }, choose, current, earlier) {
     { shared: { lingerMs: 0, memory: 'socket' } },
   ]
   let quorums = { n: 3, r: 2, w: 2 }
-  return releases.map((release, at) => {
+  const plans = releases.map((release, at) => {
     if (choose.below(3) === 0 && !release.faults.includes('changeQuorums')) quorums = choose.quorums()
     const options = {
       nodes,
@@ -115,6 +117,12 @@ function planRuns({ fitsInMemory, nodes }, choose, current, earlier) {
       // A change of n must be complete before a rollback.
       mustRepair: next?.faults.includes('changeQuorums') && !release.faults.includes('changeQuorums'),
     }
+  })
+  return plans.map((plan, at) => {
+    const next = plans[at + 1]
+    const reportsLoss =
+      plan.end === 'loseStore' && next.options.n === 1 && next.faults.includes('lowerAfterLoss')
+    return reportsLoss ? { ...plan, end: 'close' } : plan
   })
 }
 
