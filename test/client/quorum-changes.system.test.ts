@@ -4,6 +4,7 @@ import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { type Bucket, Cluster } from '../../dist/index.js'
+import { salvageDirectory } from '../../dist/owner/operator/salvage/salvage.js'
 import { openCluster, quick, temporary, until } from '../runtime/threads/cluster-helpers.js'
 import { conflicts, overwrite } from '../support/conflict-modes.js'
 
@@ -88,21 +89,41 @@ test('a new default n copies only the buckets that follow it, even without optio
   await expectValues(second.bucket('users'), 'value')
 })
 
-/** Writes with one default n, deletes a store, and opens the directory with another. */
-async function openWithoutStore(before: number, after: number) {
+async function expectSomeLost(bucket: Bucket<unknown>): Promise<void> {
+  const outcomeOf = (key: string) =>
+    bucket.get(key).then(
+      ({ value }) => value,
+      ({ code }) => code,
+    )
+  expect(new Set(await Promise.all(keys.map(outcomeOf)))).toEqual(new Set(['value', 'data-lost']))
+}
+
+const verdictOf = async (dir: string) => (await salvageDirectory(dir, {})).report.verdict
+
+/** Writes with the first default n, begins a change to each other one, and then deletes a store. */
+async function directoryWithoutStore([first, ...later]: number[]) {
   const dir = temporary()
-  const first = await openCluster({ ...options, dir, n: before })
-  await fill(first.bucket('users'), 'value')
-  await first.close()
+  const writer = await openCluster({ ...options, dir, n: first })
+  await fill(writer.bucket('users'), 'value')
+  await writer.close()
+  for (const n of later) {
+    const cluster = await openCluster({ ...options, dir, n })
+    expect(cluster.status().partitionsToCopy).toBeGreaterThan(0)
+    await cluster.close()
+  }
   rmSync(join(dir, 'node-2'), { recursive: true })
-  return openCluster({ ...options, dir, n: after })
+  return dir
 }
 
 test.each([
-  [3, 1],
-  [2, 3],
-])('a missing store loses nothing if the default n changes from %i to %i', async (before, after) => {
-  const cluster = await openWithoutStore(before, after)
+  { before: [3], n: 1 },
+  { before: [2], n: 3 },
+  { before: [3, 1], n: 1 },
+  { before: [3, 1], n: 3 },
+])('a missing store loses nothing if n was $before and is now $n', async ({ before, n }) => {
+  const dir = await directoryWithoutStore(before)
+  expect(await verdictOf(dir)).toBe('repairable')
+  const cluster = await openCluster({ ...options, dir, n })
   const bucket = cluster.bucket('users')
   await bucket.deleteMany(keys.slice(100))
   await expectValues(bucket, 'value', keys.slice(0, 100))
@@ -110,14 +131,27 @@ test.each([
   await expectValues(bucket, 'value', keys.slice(0, 100))
 })
 
-test('the keys of a missing store do not read as absent if the default n rises from 1', async () => {
-  const bucket = (await openWithoutStore(1, 3)).bucket('users')
-  const outcomeOf = (key: string) =>
-    bucket.get(key).then(
-      ({ value }) => value,
-      ({ code }) => code,
-    )
-  expect(new Set(await Promise.all(keys.map(outcomeOf)))).toEqual(new Set(['value', 'data-lost']))
+test.each([
+  { before: [1], n: 3 },
+  { before: [1, 3], n: 3 },
+  { before: [1, 3, 1], n: 3 },
+])('the keys of a missing store are reported lost if n was $before and is now $n', async ({ before, n }) => {
+  const dir = await directoryWithoutStore(before)
+  expect(await verdictOf(dir)).toBe('lost')
+  await expectSomeLost((await openCluster({ ...options, dir, n })).bucket('users'))
+})
+
+test('a new bucket does not rely on the replicas of a dropped one whose n was falling', async () => {
+  const dir = temporary()
+  const first = await openCluster({ ...options, dir })
+  await fill(first.bucket('users', three), 'old')
+  first.bucket('users', one)
+  await first.admin.dropBucket('users')
+  await fill(first.bucket('users', one), 'value')
+  await first.close()
+  rmSync(join(dir, 'node-2'), { recursive: true })
+  expect(await verdictOf(dir)).toBe('lost')
+  await expectSomeLost((await openCluster({ ...options, dir })).bucket('users'))
 })
 
 test('counters keep their sums, and a bucket can become exact or be dropped during a change', async () => {

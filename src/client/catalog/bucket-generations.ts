@@ -47,6 +47,10 @@ export class BucketGenerations {
 
   constructor(private readonly ports: GenerationPorts) {}
 
+  storedOf(bucket: string): number {
+    return this.stored.get(bucket) ?? 0
+  }
+
   /** Publishes the stored generations to all threads. */
   share(generations: Generations): void {
     for (const [bucket, generation] of this.stored) generations.set(bucket, generation)

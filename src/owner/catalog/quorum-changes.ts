@@ -15,7 +15,7 @@ import { fitDefaults, hasTunableQuorums } from '../../client/catalog/given-prope
 import { jointRead, needsTransition, type ReadQuorum } from '../../core/quorum/transition.js'
 import { otherBuckets, type QuorumTable } from '../../runtime/shared/quorum-table.js'
 import type { DiskSteps } from '../../storage/disk-steps.js'
-import type { QuorumStore } from './quorums-file.js'
+import type { Origin, QuorumStore, Transition } from './quorums-file.js'
 
 const retryMs: Millis = 1_000
 
@@ -35,11 +35,23 @@ export interface QuorumPorts {
   readonly ended: () => void
 }
 
+function originOf(buckets: Buckets, name: string, n: number): Origin {
+  return { n, generation: buckets.generations.storedOf(name) }
+}
+
+/** Returns the number of replicas to which every write of the bucket was sent. */
+export function replicasWritten(buckets: Buckets, name: string, transition: Transition | undefined): number {
+  const properties = buckets.inspect(name)
+  const origin = transition?.origin
+  // A stored transition outlasts a drop or a conversion of its bucket.
+  const isCurrent =
+    origin?.generation === buckets.generations.storedOf(name) && hasTunableQuorums(name, properties)
+  return isCurrent ? origin.n : properties.n
+}
+
 export class QuorumChanges {
   /** Every change creates a new value, which voids a copy that is in progress. */
-  private readonly joint = new Map<string, ReadQuorum>()
-  /** For each bucket in transition, the smallest n with which a stored version may have been written. */
-  private readonly writtenWith = new Map<string, number>()
+  private readonly joint = new Map<string, Transition>()
   private lowered = new Set<string>()
   private pass: Promise<void> | undefined
   private isRunning = false
@@ -52,9 +64,8 @@ export class QuorumChanges {
     return [...this.joint.values()].reduce((most, { n }) => Math.max(most, n), 0)
   }
 
-  /** Returns the number of replicas to which every write of the bucket was sent. */
   replicasWritten(name: string): number {
-    return this.writtenWith.get(name) ?? this.ports.buckets.inspect(name).n
+    return replicasWritten(this.ports.buckets, name, this.joint.get(name))
   }
 
   /** Finds the unfinished transitions, and those that new defaults require. Returns true for new defaults. */
@@ -73,9 +84,9 @@ export class QuorumChanges {
       if (froms.length === 0 || !hasTunableQuorums(name, to)) continue
       // An earlier release may have written with the new quorums, and the reads must find those writes too.
       const n = Math.min(this.ports.nodes(), Math.max(to.n, ...froms.map((from) => from.n)))
-      this.begin(name, { n, r: Math.max(...[to, ...froms].map((each) => each.r + n - each.n)) }, to)
-      const used = areDefaultsUnused && unfinished === undefined ? befores : [...befores, to]
-      this.writtenWith.set(name, Math.min(...used.map((each) => each.n)))
+      const r = Math.max(...[to, ...froms].map((each) => each.r + n - each.n))
+      const fewest = Math.min(...(areDefaultsUnused ? befores : [...befores, to]).map((each) => each.n))
+      this.begin(name, { n, r, origin: unfinished ? unfinished.origin : originOf(buckets, name, fewest) }, to)
     }
     this.lowered = new Set(record.lowered)
     for (const name of this.lowered) this.publish(name)
@@ -101,16 +112,15 @@ export class QuorumChanges {
     const leavesDisk = from.durability !== 'memory' && to.durability === 'memory'
     if (leavesDisk) this.lowered.add(name)
     if (!needsTransition(from, to)) return leavesDisk ? yield* this.save(this.joint) : undefined
-    const current = this.joint.get(name) ?? from
-    const joint = jointRead(jointRead(current, from), to)
+    const current = this.joint.get(name) ?? { ...from, origin: originOf(this.ports.buckets, name, from.n) }
+    const joint = { ...jointRead(jointRead(current, from), to), origin: current.origin }
     assert(joint.n - joint.r <= current.n - current.r, 'a joint read skips no more replicas than an old read')
     yield* this.save(new Map(this.joint).set(name, joint))
     this.begin(name, joint, to)
-    if (!this.writtenWith.has(name)) this.writtenWith.set(name, from.n)
     void this.work()
   }
 
-  private begin(name: string, joint: ReadQuorum, to: ReadQuorum): void {
+  private begin(name: string, joint: Transition, to: ReadQuorum): void {
     assert(joint.r >= 1 && joint.r <= joint.n, 'a joint read asks between 1 and n replicas')
     assert(joint.n >= to.n && joint.r >= to.r, 'joint quorums include the new ones')
     this.joint.set(name, joint)
@@ -124,7 +134,6 @@ export class QuorumChanges {
     const isTunable = own !== undefined && hasTunableQuorums(name, own)
     if (!isTunable) for (const names of [this.joint, this.lowered]) names.delete(name)
     const joint = this.joint.get(name)
-    if (joint === undefined) this.writtenWith.delete(name)
     if (joint === undefined && !this.lowered.has(name) && table.of(bucketPrefix(name)) === undefined) return
     const isMemoryOnly = own?.durability === 'memory'
     // The entry outlasts the transition, because a slow client may still send requests with the old n.
@@ -199,7 +208,7 @@ export class QuorumChanges {
     ended()
   }
 
-  private *save(joint: Iterable<[string, ReadQuorum]>): DiskSteps {
+  private *save(joint: Iterable<[string, Transition]>): DiskSteps {
     const { store, buckets } = this.ports
     const { n, r } = buckets.settings.defaults
     if (store !== undefined)

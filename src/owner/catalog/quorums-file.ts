@@ -6,16 +6,27 @@ import { limits } from '../../base/limits.js'
 import { lastOptionsOf } from '../../client/cluster/last-options.js'
 import type { ReadQuorum } from '../../core/quorum/transition.js'
 import { otherBuckets } from '../../runtime/shared/quorum-table.js'
-import type { DataDirectory } from '../../storage/data-directory.js'
+import type { DataDirectory, DirectoryFiles } from '../../storage/data-directory.js'
 import type { DiskSteps } from '../../storage/disk-steps.js'
 
 const file = 'quorums.state'
 
+/** The n that a bucket had before its transition, and the generation of its keys at that time. */
+export interface Origin {
+  readonly n: number
+  readonly generation: number
+}
+
+/** The reads that find every write of a bucket whose quorums are changing. */
+export interface Transition extends ReadQuorum {
+  /** Version 0.7.0 and earlier omit this. */
+  readonly origin?: Origin | undefined
+}
+
 export interface QuorumRecord {
   /** The cluster defaults with which the buckets may last have been written. */
   readonly defaults: readonly ReadQuorum[]
-  /** The reads that find every write of each bucket that is in a transition. */
-  readonly joint: readonly (readonly [bucket: string, quorum: ReadQuorum])[]
+  readonly joint: readonly (readonly [bucket: string, transition: Transition])[]
   /**
    * The buckets that have had more replicas or have left the disk, of which nodes may still hold surplus
    * copies.
@@ -46,7 +57,12 @@ export function quorumsFile(directory: DataDirectory, ringCopies: number | undef
   }
 }
 
-function readRecord(directory: DataDirectory): QuorumRecord | undefined {
+/** Returns the unfinished transitions of a closed directory, by bucket. */
+export function storedTransitions(directory: DirectoryFiles): ReadonlyMap<string, Transition> {
+  return new Map(readRecord(directory)?.joint)
+}
+
+function readRecord(directory: DirectoryFiles): QuorumRecord | undefined {
   try {
     const stored = directory.readJson(file) as QuorumRecord | undefined
     if (stored === undefined || isRecord(stored)) return stored
@@ -61,5 +77,7 @@ function isRecord(record: QuorumRecord): boolean {
   if (![record?.defaults, record?.joint, record?.lowered].every(Array.isArray)) return false
   const isCount = (value: number) => Number.isInteger(value) && value >= 1 && value <= limits.replicasMax
   const quorums = [...record.defaults, ...record.joint.map((entry) => entry?.[1])]
-  return quorums.every((each) => isCount(each?.n) && isCount(each.r) && each.r <= each.n)
+  const isValid = (each: Transition) =>
+    isCount(each?.n) && isCount(each.r) && each.r <= each.n && isCount((each.origin ?? each).n)
+  return quorums.every(isValid)
 }

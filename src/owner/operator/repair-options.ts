@@ -23,12 +23,12 @@ export function repairOptionsOf(
   buckets: Buckets,
   replicasOf: ReplicasOf,
 ): RepairOptions {
-  const generationOf = (name: string) => buckets.generations.stored.get(name) ?? 0
   return {
     record: readDamageRecord(directory),
     write: (record) => writeRecord(directory, record),
     nodeDirectory: (node) => directory.nodeDirectory(node),
-    isCleared: (prefix) => generationOfPrefix(prefix.slice(0, -1)) < generationOf(bucketOf(prefix as Key)),
+    isCleared: (prefix) =>
+      generationOfPrefix(prefix.slice(0, -1)) < buckets.generations.storedOf(bucketOf(prefix as Key)),
     buckets: () => durableBuckets(directory, buckets, replicasOf),
     clearCaches(matches) {
       const names = persistentCaches(buckets, matches)
@@ -39,13 +39,13 @@ export function repairOptionsOf(
 
 /** Returns the prefix of the bucket's keys on disk. */
 export function storedPrefix(buckets: Buckets, name: string): string {
-  return bucketPrefix(name, buckets.generations.stored.get(name) ?? 0)
+  return bucketPrefix(name, buckets.generations.storedOf(name))
 }
 
 export function durableBuckets(
   { identity }: DirectoryFiles,
   buckets: Buckets,
-  replicasOf: ReplicasOf = (name) => buckets.inspect(name).n,
+  replicasOf: ReplicasOf,
 ): DurableBucket[] {
   const durable = buckets
     .names()

@@ -105,7 +105,7 @@ describe("an application's bucket", () => {
       return save(catalog)
     }
     buckets.set('b', { n: 5 })
-    expect([jointAtSave, isJoint()]).toEqual([[['b', { n: 5, r: 4 }]], true])
+    expect([jointAtSave, isJoint()]).toEqual([[['b', { n: 5, r: 4, origin: { n: 3, generation: 0 } }]], true])
   })
 
   test('keeps its quorums if the joint ones cannot be stored', () => {
@@ -171,7 +171,13 @@ describe("an application's bucket", () => {
     { expected: 4, defaults: [5, 4] },
     // An earlier release may have written with today's default, which is 3.
     { expected: 3, defaults: [5, 3] },
-    { expected: 3, defaults: [5], joint: [['follower', { n: 5, r: 4 }]] },
+    // The last default was the target of a transition, so no write has used it.
+    { expected: 5, defaults: [1], joint: [['follower', { n: 5, r: 4, origin: { n: 5, generation: 0 } }]] },
+    { expected: 1, defaults: [5], joint: [['follower', { n: 5, r: 5, origin: { n: 1, generation: 0 } }]] },
+    // The bucket has been dropped since.
+    { expected: 3, defaults: [3], joint: [['follower', { n: 5, r: 4, origin: { n: 5, generation: 7 } }]] },
+    // An earlier release has stored this transition.
+    { expected: 3, defaults: [1], joint: [['follower', { n: 5, r: 4 }]] },
   ])(
     'relies on $expected replicas after runs with the default n $defaults',
     ({ expected, defaults, joint = [] }) => {

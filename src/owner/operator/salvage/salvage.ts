@@ -36,6 +36,8 @@ import { valueIn } from '../../../transactions/exact-keys.js'
 import { recordsBucket } from '../../../transactions/ports.js'
 import { type CommitRecord, decodeRecord, recordKey } from '../../../transactions/records.js'
 import { withOutcome } from '../../../transactions/resolver.js'
+import { replicasWritten } from '../../catalog/quorum-changes.js'
+import { storedTransitions } from '../../catalog/quorums-file.js'
 import { readRing } from '../membership.js'
 import { durableBuckets, readDamageRecord } from '../repair-options.js'
 import { type BucketLoss, type ClosedBucket, ClosedBuckets } from './closed-buckets.js'
@@ -115,9 +117,11 @@ async function judge(
   listener: SalvageListener,
 ): Promise<Judged> {
   const before = readDamageRecord(directory)
+  const transitions = storedTransitions(directory)
+  const replicasOf = (name: string) => replicasWritten(buckets.catalog, name, transitions.get(name))
   const ledger = new RepairLedger(before, {
     ring: () => ring,
-    buckets: () => durableBuckets(directory, buckets.catalog),
+    buckets: () => durableBuckets(directory, buckets.catalog, replicasOf),
     reapAfterMs: buckets.catalog.settings.reapAfterMs,
     clearCaches: (matches) => buckets.clearCaches(matches),
     write() {},
