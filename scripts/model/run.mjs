@@ -159,6 +159,7 @@ class Run {
     if (this.plan.faults.includes(name)) return
     console.log(`    ${name} ${model.name}`)
     this.state.steps++
+    model.copiesMax = Math.max(model.copiesMax, this.propertiesOf(model).n)
     try {
       await table[name](this, model, this.bucketOf(model))
     } catch (error) {
