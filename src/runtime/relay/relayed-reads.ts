@@ -97,7 +97,10 @@ export interface ReadPorts {
   readonly isMemoryCache: (key: Key) => boolean
   /** Returns undefined if the request has ended. */
   readonly messageOf: (request: RequestId) => Message | undefined
-  readonly respond: (response: Envelope) => void
+  /** Returns the number of requests that the send window has let pass, and that have not ended. */
+  readonly inFlight: () => number
+  /** `bypassesNodes` is true if other requests are waiting for nodes, which this response says nothing about. */
+  readonly respond: (response: Envelope, bypassesNodes: boolean) => void
   readonly sendToGateway: (request: Envelope) => void
 }
 
@@ -159,6 +162,7 @@ export class RelayedReads {
 
   receive(results: Uint8Array): void {
     const reader = new Reader(results)
+    const bypassesNodes = this.ports.inFlight() > this.queue.length
     let done = 0
     // A response may run a merge function, whose calls extend the queue.
     for (const queued of this.queue) {
@@ -167,7 +171,7 @@ export class RelayedReads {
       done++
       const hash = request.message.hash | 0
       if (this.lastOf.get(hash) === queued) this.lastOf.delete(hash)
-      if (w > 0 && this.complete(request, reader.u8(), reader.raw(reader.varint()))) continue
+      if (w > 0 && this.complete(request, reader.u8(), reader.raw(reader.varint()), bypassesNodes)) continue
       if (this.ports.messageOf(request.request) !== undefined) this.ports.sendToGateway(request)
     }
     this.queue.splice(0, done)
@@ -176,7 +180,12 @@ export class RelayedReads {
   }
 
   /** Returns false if the get needs a gateway. */
-  private complete({ from, request, message }: Envelope<Get | Put>, node: NodeId, bytes: Buffer): boolean {
+  private complete(
+    { from, request, message }: Envelope<Get | Put>,
+    node: NodeId,
+    bytes: Buffer,
+    bypassesNodes: boolean,
+  ): boolean {
     let object: StoredObject | undefined
     try {
       if (bytes.length > 0) object = merge(undefined, decodeObject(bytes, message.hash), message.conflicts)
@@ -186,7 +195,7 @@ export class RelayedReads {
       return false
     }
     const response = { type: 'get-answered', object, fastest: node } as const
-    if (node !== 0) this.ports.respond(new PlainEnvelope(from, from, request, 0, response))
+    if (node !== 0) this.ports.respond(new PlainEnvelope(from, from, request, 0, response), bypassesNodes)
     else if (object !== undefined) this.known.set(message, object)
     return node !== 0
   }

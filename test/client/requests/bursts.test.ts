@@ -269,6 +269,22 @@ describe('a pause of the thread', () => {
     expect(burst.at(-1).shedAfterMs).toBeGreaterThan(4_500)
   })
 
+  test.each([
+    ['once if the holder answers single gets', 1, 6_000],
+    ['every time while the holder answers a burst of gets', 5_000, 15_000],
+  ])('is excused %s beside a write that waits', (_name, gets, endsAfterMs) => {
+    const { window, state, call, calls, block } = start()
+    const { deadline, begunAt } = call(elastic)
+    for (let turn = 0; turn < 10; turn++) {
+      calls(gets, { ...get, ...elastic })
+      block(1_110)
+      const answered = state.inFlight.pop()
+      window.answered(answered, true, true)
+      window.leave(answered)
+    }
+    expect(deadline.endsAt(state.now)).toBe(begunAt + endsAfterMs)
+  })
+
   test('is excused every time while the nodes respond, even to other calls', () => {
     const { state, call, answer, block } = start()
     const { deadline, begunAt } = call(elastic)

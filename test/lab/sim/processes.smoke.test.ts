@@ -20,6 +20,8 @@ const pinned = [
   110_586,
   // The `clear` of a kept cache took two timeouts beside a paused holder.
   110_789,
+  // The gets that the holder answered from memory kept a busy socket client's writes waiting for hung nodes.
+  90_919, 998_666_125,
 ]
 
 describe.runIf(process.platform === 'linux')('the simulation of processes', () => {

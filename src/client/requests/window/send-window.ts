@@ -75,6 +75,10 @@ export class SendWindow<R extends WindowedRequest> {
     return this.sent === 0 && this.waiting === 0
   }
 
+  get inFlight(): number {
+    return this.exempt + this.sent
+  }
+
   /** Sends or sheds a request, now or later. Call `leave` when it ends. */
   enter(request: R, goesFirst = false): void {
     const message = request.message as DataRequest | WholeCall
@@ -160,10 +164,15 @@ export class SendWindow<R extends WindowedRequest> {
     this.stalledBytes += bytes
   }
 
-  /** Call this before `leave` if the request has ended with a response. */
-  answered({ message, place }: R, isSuccess: boolean): void {
-    // The gateway answers exact gets from shared memory even while the nodes hang.
-    if (isSuccess && !(message.type === 'get' && isExact(message))) this.pauses.noteSuccess(this.ports.now())
+  /**
+   * Call this before `leave` if the request has ended with a response. `bypassesNodes` is true if a holder
+   * has answered it from memory while other requests wait for nodes.
+   */
+  answered({ message, place }: R, isSuccess: boolean, bypassesNodes = false): void {
+    // The gateway answers exact gets from shared memory even while the nodes hang, and so does a holder.
+    const provesNothing =
+      (message.type === 'get' && isExact(message)) || (bypassesNodes && !place?.lane.waiting.size)
+    if (isSuccess && !provesNothing) this.pauses.noteSuccess(this.ports.now())
     if (place?.state !== 'sent') return
     const { lane, since } = place
     const at = this.ports.now()
