@@ -39,14 +39,17 @@ function originOf(buckets: Buckets, name: string, n: number): Origin {
   return { n, generation: buckets.generations.storedOf(name) }
 }
 
+/** A stored transition outlasts a drop of its bucket. */
+function isOutdated({ generations }: Buckets, name: string, origin: Origin | undefined): boolean {
+  return origin !== undefined && origin.generation !== generations.storedOf(name)
+}
+
 /** Returns the number of replicas to which every write of the bucket was sent. */
 export function replicasWritten(buckets: Buckets, name: string, transition: Transition | undefined): number {
   const properties = buckets.inspect(name)
   const origin = transition?.origin
-  // A stored transition outlasts a drop or a conversion of its bucket.
-  const isCurrent =
-    origin?.generation === buckets.generations.storedOf(name) && hasTunableQuorums(name, properties)
-  return isCurrent ? origin.n : properties.n
+  const applies = !isOutdated(buckets, name, origin) && hasTunableQuorums(name, properties)
+  return applies && origin !== undefined ? origin.n : properties.n
 }
 
 export class QuorumChanges {
@@ -85,8 +88,10 @@ export class QuorumChanges {
       // An earlier release may have written with the new quorums, and the reads must find those writes too.
       const n = Math.min(this.ports.nodes(), Math.max(to.n, ...froms.map((from) => from.n)))
       const r = Math.max(...[to, ...froms].map((each) => each.r + n - each.n))
-      const fewest = Math.min(...(areDefaultsUnused ? befores : [...befores, to]).map((each) => each.n))
-      this.begin(name, { n, r, origin: unfinished ? unfinished.origin : originOf(buckets, name, fewest) }, to)
+      const used = areDefaultsUnused && unfinished === undefined ? befores : [...befores, to]
+      const origin = originOf(buckets, name, Math.min(...used.map((each) => each.n)))
+      const continues = unfinished !== undefined && !isOutdated(buckets, name, unfinished.origin)
+      this.begin(name, { n, r, origin: continues ? unfinished.origin : origin }, to)
     }
     this.lowered = new Set(record.lowered)
     for (const name of this.lowered) this.publish(name)

@@ -176,6 +176,7 @@ describe("an application's bucket", () => {
     { expected: 1, defaults: [5], joint: [['follower', { n: 5, r: 5, origin: { n: 1, generation: 0 } }]] },
     // The bucket has been dropped since.
     { expected: 3, defaults: [3], joint: [['follower', { n: 5, r: 4, origin: { n: 5, generation: 7 } }]] },
+    { expected: 1, defaults: [1], joint: [['follower', { n: 5, r: 4, origin: { n: 5, generation: 7 } }]] },
     // An earlier release has stored this transition.
     { expected: 3, defaults: [1], joint: [['follower', { n: 5, r: 4 }]] },
   ])(
