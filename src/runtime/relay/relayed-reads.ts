@@ -119,6 +119,7 @@ export class RelayedReads {
   private readonly known = new WeakMap<Message, StoredObject>()
   private readonly batch = new Writer()
   private isBusy = false
+  private isBatchFull = false
 
   /** `post` must copy the bytes before it returns. */
   constructor(
@@ -145,6 +146,7 @@ export class RelayedReads {
   private readonly sendBatch = (): void => {
     const { batch } = this
     batch.reset()
+    this.isBatchFull = this.queue.length > batchRequestsMax
     for (const { request, w } of this.queue.slice(0, batchRequestsMax)) {
       if (w === 0) continue
       const { hash, n, r, conflicts, key } = request.message as Get
@@ -162,7 +164,9 @@ export class RelayedReads {
 
   receive(results: Uint8Array): void {
     const reader = new Reader(results)
-    const bypassesNodes = this.ports.inFlight() > this.queue.length
+    // The gets behind a full batch are making progress, whatever the nodes do.
+    const isDraining = this.isBatchFull || results.length >= resultBytesMax
+    const bypassesNodes = !isDraining && this.ports.inFlight() > this.queue.length
     let done = 0
     // A response may run a merge function, whose calls extend the queue.
     for (const queued of this.queue) {

@@ -78,6 +78,18 @@ test('a response bypasses the nodes only while another request is waiting for on
   expect(bypasses).toEqual([false, false, true])
 })
 
+test.each([
+  ['large', 3, 200_000],
+  ['many', 257, 1],
+])('the responses to %s gets count as progress until the last batch', async (_name, count, bytes) => {
+  const { call, roundTrip, bypasses } = connect(holding(encodeObject(objectOf(1, Buffer.alloc(bytes)), hash)))
+  call(0, 'put')
+  for (let request = 1; request <= count; request++) call(request, 'get')
+  await roundTrip()
+  await roundTrip()
+  expect(bypasses).toEqual([...Array(count - 1).fill(false), true])
+})
+
 test('only the get of a cache reads the memory of a slow node', async () => {
   const read = ({ acceptsSlowNode }) => (acceptsSlowNode ? copied : undefined)
   const { call, roundTrip } = connect({ ...holding(encodeObject(objectOf(1), hash)), read })
