@@ -61,8 +61,11 @@ export interface ChangeCall extends KeyCall {
 export type CacheCall = ReadCall | StoreCall | ChangeCall
 
 export type CallResult =
-  /** The client must use messages to the nodes instead. */
-  | { readonly type: 'declined' }
+  /**
+   * The client must use messages to the nodes instead. `mayHaveApplied` marks a call whose holder has gone
+   * without responding.
+   */
+  | { readonly type: 'declined'; readonly mayHaveApplied?: true }
   /** `entry` is empty if the key has none. With a `lease`, the key has no outcome either. */
   | { readonly type: 'found'; readonly entry: Uint8Array; readonly lease: Lease | undefined }
   /**

@@ -83,7 +83,7 @@ export class RelayedCalls {
     return this.sent.size + this.unsent.size + this.passing.size > 0
   }
 
-  /** The result is `declined` once the holder is gone. The call may then have taken effect. */
+  /** The result is `declined` once the holder is gone. */
   send(call: CacheCall): Promise<CallResult> {
     if (this.isHeld) return Promise.resolve(declined)
     const { unsent, passing } = this
@@ -178,7 +178,7 @@ export class RelayedCalls {
   /** Call this once the channel has closed. */
   close(): void {
     this.hold()
-    for (const { resolve } of this.sent.values()) resolve(declined)
+    for (const { resolve } of this.sent.values()) resolve({ type: 'declined', mayHaveApplied: true })
     this.sent.clear()
   }
 }

@@ -22,6 +22,8 @@ const pinned = [
   110_789,
   // The gets that the holder answered from memory kept a busy socket client's writes waiting for hung nodes.
   90_919, 998_666_125,
+  // A socket client's `set` was reported as refused, although the previous holder had applied it.
+  411_816,
 ]
 
 describe.runIf(process.platform === 'linux')('the simulation of processes', () => {

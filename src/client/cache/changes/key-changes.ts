@@ -14,6 +14,7 @@ import type { StoredKey } from '../store/key-space.js'
 import type { CacheTables } from '../thread/tables.js'
 import { type ChangeDeadline, fenceMsMax } from './change-deadline.js'
 import type { EntryChanges } from './entry-changes.js'
+import { repeatChange } from './repeat-change.js'
 import { fenceLoad, revokeLoad } from './revocation.js'
 
 export interface ChangeContext {
@@ -43,7 +44,7 @@ export function setKey(
   })
   return askHolder(holder, call, deadline).then((result) =>
     holder.existedIn(call, result, deadline) === undefined
-      ? setHere(context, stored, entry, deadline, keepsNumber)
+      ? afterDecline(result, () => setHere(context, stored, entry, deadline, keepsNumber))
       : undefined,
   )
 }
@@ -64,6 +65,10 @@ function askHolder(holder: HolderCalls, call: ChangeCall, deadline: ChangeDeadli
     progress: holder.progress,
     extraMs: fenceMsMax,
   })
+}
+
+function afterDecline<R>(result: CallResult, apply: () => R | Promise<R>): R | Promise<R> {
+  return 'mayHaveApplied' in result ? repeatChange(apply) : apply()
 }
 
 function setHere(
@@ -110,7 +115,9 @@ export function removeKey(
   if (!holder?.isUsable) return removeHere(context, stored, deadline, isRare)
   const call = callOf(context, holder, stored, noBytes, deadline, { renumbers: false, isRare })
   return askHolder(holder, call, deadline).then(
-    (result) => holder.existedIn(call, result, deadline) ?? removeHere(context, stored, deadline, isRare),
+    (result) =>
+      holder.existedIn(call, result, deadline) ??
+      afterDecline(result, () => removeHere(context, stored, deadline, isRare)),
   )
 }
 
