@@ -99,7 +99,7 @@ export interface ReadPorts {
   readonly messageOf: (request: RequestId) => Message | undefined
   /** Returns the number of requests that the send window has let pass, and that have not ended. */
   readonly inFlight: () => number
-  /** `bypassesNodes` is true if other requests are waiting for nodes, which this response says nothing about. */
+  /** `bypassesNodes` is true if the response says nothing about the nodes for which other requests wait. */
   readonly respond: (response: Envelope, bypassesNodes: boolean) => void
   readonly sendToGateway: (request: Envelope) => void
 }

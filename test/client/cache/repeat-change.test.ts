@@ -1,4 +1,4 @@
-// A socket client's change that the holder has not run, or has not answered, and that then fails in the client.
+// A socket client's change whose holder exits, and whose retry then fails.
 
 import { describe, expect, test } from 'vitest'
 import { RingspunError } from '../../../dist/base/errors.js'
