@@ -55,9 +55,9 @@ export class DerivedData {
     const { trees, derived } = this.storage
     const partition = trees.partitionOf(hash)
     derived.markUnknown(partition)
+    this.keyStats.markUnknown(partition)
     if (!isUnreadable) return
     trees.markUnsound(partition)
-    this.keyStats.markUnknown(partition)
     this.indexes.replacesCorrupt(key)
   }
 }

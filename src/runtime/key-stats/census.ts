@@ -1,5 +1,5 @@
 // Counts the objects that a node's statistics do not cover: those that existed when the incarnation started,
-// and those in a partition where an unreadable object was replaced. It reads one partition at a time, page by
+// and those in a partition where a corrupt object was replaced. It reads one partition at a time, page by
 // page, when requests leave time.
 //
 // The census waits for warming to finish. If all rows fit in memory, it then reads from memory, so the store
@@ -9,6 +9,7 @@ import { limits } from '../../base/limits.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
 import { vnodeAddress } from '../../core/protocol/address.js'
 import type { RowsRead } from '../../core/protocol/pages.js'
+import { hasValidChecksum } from '../../core/versions/object-codec.js'
 import type { Walks } from '../background/walks.js'
 import type { Warming } from '../background/warming.js'
 import type { StoragePorts } from '../ports.js'
@@ -44,7 +45,7 @@ export class Census {
     this.read(partition, '')
   }
 
-  private read(partition: Partition, after: string): void {
+  private read(partition: Partition, after: string, suspect?: Uint8Array): void {
     this.isReading = true
     const wanted = {
       asker: vnodeAddress(this.ports.thread, partition),
@@ -61,17 +62,33 @@ export class Census {
       this.isReading = false
       // The partition may have become unknown again in the meantime.
       if (!this.keyStats.coverage.isAt(partition)) return
-      if (!page.failed) return this.take(partition, page)
+      if (!page.failed) return this.take(partition, after, page, suspect)
       this.due = this.ports.now() + retryMs
       this.keyStats.markUnknown(partition)
     })
   }
 
-  private take(partition: Partition, { rows, next }: RowsRead): void {
+  /**
+   * A row with a wrong checksum is read again, because the read may have been at fault. It counts only if it
+   * equals `suspect`, the result of the previous read.
+   */
+  private take(partition: Partition, after: string, { rows, next }: RowsRead, suspect?: Uint8Array): void {
     const { keyStats } = this
-    for (const { key, object } of rows) keyStats.countObject(key, this.hashOf(key), object)
-    if (next === undefined) return keyStats.complete()
-    keyStats.coverage.moveTo(next)
-    this.read(partition, next)
+    let position = after
+    for (const { key, object } of rows) {
+      const hash = this.hashOf(key)
+      const isConfirmed = suspect !== undefined && Buffer.compare(suspect, object) === 0
+      if (!isConfirmed && !hasValidChecksum(object, hash))
+        return this.continueAfter(partition, position, new Uint8Array(object))
+      keyStats.countObject(key, hash, object)
+      position = key
+    }
+    if (next === undefined) keyStats.complete()
+    else this.continueAfter(partition, next)
+  }
+
+  private continueAfter(partition: Partition, position: string, suspect?: Uint8Array): void {
+    this.keyStats.coverage.moveTo(position)
+    this.read(partition, position, suspect)
   }
 }

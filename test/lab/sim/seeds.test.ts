@@ -5,8 +5,14 @@ import { expect, it } from 'vitest'
 import { planOf } from '../../../dist/lab/sim/plan.js'
 import { runPlan } from '../../../dist/lab/sim/run.js'
 
-it.each([9, 10, 11])('a simulated cluster keeps its guarantees under the faults of seed %i', (seed) => {
-  const { violations, faults } = runPlan(planOf(seed))
-  expect(violations).toEqual([])
-  expect(faults.size).toBeGreaterThan(0)
-})
+/** In this seed, a write replaces a row that was corrupt in one read, which must not spoil the statistics. */
+const pinned = 757_972_008
+
+it.each([9, 10, 11, pinned])(
+  'a simulated cluster keeps its guarantees under the faults of seed %i',
+  (seed) => {
+    const { violations, faults } = runPlan(planOf(seed))
+    expect(violations).toEqual([])
+    expect(faults.size).toBeGreaterThan(0)
+  },
+)
