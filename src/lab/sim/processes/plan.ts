@@ -95,6 +95,8 @@ export interface ClientPlan {
 
 export interface Plan {
   readonly seed: number
+  /** Whether the run may use the whole API and every kind of load. Other runs stress the common calls. */
+  readonly isWide: boolean
   /** Faults start only before this time. */
   readonly stormMs: Millis
   readonly options: ClusterOptions & { readonly nodes: number; readonly memory: number }
@@ -134,6 +136,11 @@ function choose<Name extends string>(random: Random, weights: Record<Name, numbe
   return [...new Set(Array.from({ length: count }, () => pick(random, names)))]
 }
 
+/** Two of three seeds from a million on are wide. Tests pin seeds of both kinds, so this rule is permanent. */
+export function isWideSeed(seed: number): boolean {
+  return seed >= 1_000_000 && seed % 3 !== 1
+}
+
 export function planOf(seed: number, selection: Selection = {}): Plan {
   const random = seededRandom(seed, 2)
   const options: Plan['options'] = {
@@ -151,6 +158,7 @@ export function planOf(seed: number, selection: Selection = {}): Plan {
   }))
   const setting = {
     seed,
+    isWide: isWideSeed(seed),
     stormMs,
     options,
     clients,
