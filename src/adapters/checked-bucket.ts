@@ -6,21 +6,46 @@ import type { Millis } from '../base/units.js'
 import type { Bucket, PutOptions } from '../client/api/api.js'
 import type { ClusterBucket } from '../client/bucket/bucket.js'
 import { expiresMax } from '../client/bucket/change.js'
+import type { Cache } from '../client/cache/api/api.js'
 import { threadWall } from '../runtime/threads/clock.js'
 import { AdapterBucket } from './adapter-bucket.js'
 
 /** A bucket, or a promise of one. Calls wait until the promise is settled. */
 export type BucketSource = Bucket<unknown> | PromiseLike<Bucket<unknown>>
 
-/** Throws `option-invalid` for an unsuitable bucket. If a promise yields one, every call fails that way. */
-export function checkedBucket<T>(source: BucketSource, adapter: string, isLimiter = false): AdapterBucket<T> {
-  const check = (bucket: Bucket<unknown>) => checkBucket<T>(bucket, adapter, isLimiter)
-  const isPromise = typeof (source as Partial<PromiseLike<unknown>> | undefined)?.then === 'function'
-  const checked = isPromise ? Promise.resolve(source).then(check) : check(source as Bucket<unknown>)
-  return new AdapterBucket(checked, adapter, !isLimiter)
+/** An adapter's requirements for its bucket. */
+export interface BucketNeeds {
+  /** Whether the adapter is a rate limiter, which needs counters and reports outages to its library. */
+  readonly isLimiter?: boolean
+  /** Why a cache is unsuitable. The error message puts it after "because". */
+  readonly whyNoCache?: string
 }
 
-function checkBucket<T>(bucket: Bucket<unknown>, adapter: string, isLimiter: boolean): Bucket<T> {
+/** Recognizes a cache by its methods, so that an application's wrapper counts as one too. */
+export function isCache(store: unknown): store is Cache<unknown> {
+  const { getOrSet, namespace } = Object(store) as Partial<Cache<unknown>>
+  return typeof getOrSet === 'function' && typeof namespace === 'function'
+}
+
+/** Throws `option-invalid` for an unsuitable bucket. If a promise yields one, every call fails that way. */
+export function checkedBucket<T>(
+  source: BucketSource,
+  adapter: string,
+  needs: BucketNeeds = {},
+): AdapterBucket<T> {
+  const check = (bucket: Bucket<unknown>) => checkBucket<T>(bucket, adapter, needs)
+  const isPromise = typeof (source as Partial<PromiseLike<unknown>> | undefined)?.then === 'function'
+  const checked = isPromise ? Promise.resolve(source).then(check) : check(source as Bucket<unknown>)
+  return new AdapterBucket(checked, adapter, !needs.isLimiter)
+}
+
+function checkBucket<T>(bucket: Bucket<unknown>, adapter: string, needs: BucketNeeds): Bucket<T> {
+  const { isLimiter, whyNoCache } = needs
+  if (isCache(bucket)) {
+    const reason = `${adapter} needs a bucket, not a cache${whyNoCache ? `, because ${whyNoCache}` : ''}`
+    const error = new RingspunError('option-invalid', reason)
+    throw withRemedy(error, "pass cluster.bucket(name, { conflicts: 'last-write-wins' })")
+  }
   if (typeof bucket?.properties !== 'object') {
     throw new RingspunError('option-invalid', `${adapter} takes a bucket: pass cluster.bucket(name)`)
   }

@@ -22,12 +22,14 @@ export interface Count {
   readonly endsAt: Millis
 }
 
+const whyNoCache = 'a cache has no atomic counters, and may drop a count before its window ends'
+
 export class RateCounts {
   private readonly bucket: AdapterBucket<number>
   private readonly prefix: string
 
   constructor(bucket: BucketSource, adapter: string, prefix = '') {
-    this.bucket = checkedBucket<number>(bucket, adapter, true)
+    this.bucket = checkedBucket<number>(bucket, adapter, { isLimiter: true, whyNoCache })
     this.prefix = prefix
     // If the bucket does not open, every call reports that.
     Promise.resolve(bucket)
