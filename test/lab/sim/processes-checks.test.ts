@@ -17,10 +17,11 @@ const get = (id, start) => call(bob, 'get', start, start + 1, { found: [id] })
 const failure = (code) => ({ outcome: 'refused', error: Object.assign(new Error(code), { code }) })
 const fault = (kind, from, until, isMild = false) => ({ kind, from, until, isMild })
 
-function broken(calls, disturbances = [], options = {}) {
+function broken(calls, disturbances = [], options = {}, tierCalls = []) {
   const history = new History(() => {})
   history.calls.push(...calls)
   history.disturbances.push(...disturbances)
+  history.tierCalls.push(...tierCalls)
   const checks = new Set()
   const fail = (check) => void checks.add(check)
   const facts = { roomBytes: 1e6, tagOf() {}, bytes: new Map(), ttls: new Map(), loads: new Map() }
@@ -87,6 +88,18 @@ describe('a call', () => {
     const options = { timeout: 1_000 }
     expect(broken([set(ann, 1, 0, 3_000)], [], options)).toEqual(['a call exceeds its bound'])
     expect(broken([set(ann, 1, 0, 3_000, { pausedMs: 2_500 })], [], options)).toEqual([])
+  })
+
+  it('may exceed its timeout by the time that a tier takes to change its key', () => {
+    const tier = (keys, from, until, client = ann) => ({ client, space: 'cache', keys, from, until })
+    const isLate = (excludesTier, ...tierCalls) =>
+      broken([set(ann, 1, 1_000, 5_000, { excludesTier })], [], { timeout: 1_000 }, tierCalls).length > 0
+    expect(isLate('key', tier(['k'], 1_000, 2_000), tier(undefined, 3_000, Infinity))).toBe(false)
+    expect(isLate('cache', tier(['other'], 1_000, 4_000))).toBe(false)
+    expect(isLate('key', tier(['other'], 1_000, 4_000))).toBe(true)
+    expect(isLate('key', tier(['k'], 1_000, 4_000, bob))).toBe(true)
+    expect(isLate('key', tier(['k'], 0, 2_500), tier(['k'], 1_000, 2_500))).toBe(true)
+    expect(isLate(undefined, tier(['k'], 1_000, 4_000))).toBe(true)
   })
 
   it('must use the whole timeout that it passes, and no more', () => {

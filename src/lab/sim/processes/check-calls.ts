@@ -27,7 +27,7 @@ export function checkCalls(history: History, plan: Plan, fail: Fail): void {
       if (!client.thread.isDead) fail('a call never settles', call)
       continue
     }
-    if (isLate(call, plan, successes.get(client) ?? [])) fail('a call exceeds its bound', call)
+    if (isLate(call, history, plan, successes.get(client) ?? [])) fail('a call exceeds its bound', call)
     else if (outlastsHang(call, history)) fail('a call waits for nodes that hang', call)
     if (error === undefined || call.mayFailWith?.includes(causeOf(error))) continue
     if (!isErrorCode(error.code ?? ''))
@@ -43,9 +43,10 @@ function causeOf({ code, message, details }: NonNullable<Call['error']>): string
 }
 
 /** The default timeout leaves out the time in a queue that the nodes are draining. */
-function isLate(call: Call, plan: Plan, successes: readonly Call[]): boolean {
+function isLate(call: Call, history: History, plan: Plan, successes: readonly Call[]): boolean {
   const { startedAt, endedAt, pausedMs, extraMs = 0, boundMs = call.timeoutMs ?? plan.options.timeout } = call
-  const exceeds = (from: Millis, ms: Millis) => endedAt - from - pausedMs > ms + extraMs + slackMs
+  const exceeds = (from: Millis, ms: Millis) =>
+    endedAt - from - pausedMs - history.tierMs(call, from) > ms + extraMs + slackMs
   if (boundMs !== undefined) return exceeds(startedAt, boundMs)
   if (!exceeds(startedAt, defaultTimeoutMs)) return false
   const progress = successes.filter((other) => other.space === call.space && other.end < call.end)
@@ -71,7 +72,8 @@ function outlastsHang(call: Call, history: History): boolean {
     if (kind !== 'pause-nodes' && kind !== 'pause-holder') return false
     const end = Math.min(until, call.endedAt)
     const start = Math.max(from, call.startedAt, kind === 'pause-nodes' ? answeredAt : 0)
-    return end - Math.max(start, lastReadingUpdate(call, end, history)) > limitMs
+    const since = Math.max(start, lastReadingUpdate(call, end, history))
+    return end - since - history.tierMs(call, since) > limitMs
   })
 }
 

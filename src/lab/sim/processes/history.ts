@@ -32,6 +32,8 @@ export interface Request {
   readonly timeoutMs?: Millis | undefined
   /** How much longer than the cluster's `timeout` the call may take. */
   readonly extraMs?: Millis | undefined
+  /** The call's bound leaves out the time in which a tier is changing this key, or any key of the cache. */
+  readonly excludesTier?: 'key' | 'cache' | undefined
   /** The codes with which the call may fail even without a fault. */
   readonly mayFailWith?: readonly string[] | undefined
 }
@@ -65,6 +67,16 @@ export interface Disturbance {
   readonly client?: Client | undefined
 }
 
+/** A period in which a cache was waiting for its tier. */
+export interface TierCall {
+  readonly client: Client
+  readonly space: string
+  /** Undefined if the call concerns a tag or the whole cache. */
+  readonly keys: readonly string[] | undefined
+  readonly from: Millis
+  until: Millis
+}
+
 /** The time that the cluster gets to recover after a fault has ended. */
 export const recoveryMs: Millis = 4_000
 
@@ -72,6 +84,9 @@ export class History {
   readonly calls: Call[] = []
   readonly clients: Client[] = []
   readonly disturbances: Disturbance[] = []
+  readonly tierCalls: TierCall[] = []
+  /** How often each condition of conditions.ts has occurred. */
+  readonly conditions = new Map<string, number>()
   private moment = 0
   private lastId = nothing
 
@@ -96,6 +111,7 @@ export class History {
       boundMs: request.boundMs,
       timeoutMs: request.timeoutMs,
       extraMs: request.extraMs,
+      excludesTier: request.excludesTier,
       mayFailWith: request.mayFailWith,
       client,
       start: this.tick(),
@@ -120,6 +136,31 @@ export class History {
     call.pausedMs = client.thread.pausedMs - pausedMs
     this.onEnded(call)
     return call
+  }
+
+  /** Records that a cache has called its tier. Call the result when the tier has responded. */
+  beginTierCall(client: Client, space: string, keys?: readonly string[]): () => void {
+    const { system } = client.thread
+    const call: TierCall = { client, space, keys, from: system.now, until: Number.POSITIVE_INFINITY }
+    this.tierCalls.push(call)
+    return () => {
+      call.until = system.now
+    }
+  }
+
+  /** Returns the time that a call's bound leaves out for its tier, counted from `from`. */
+  tierMs({ client, space, key, excludesTier, endedAt }: Call, from: Millis): Millis {
+    if (excludesTier === undefined) return 0
+    let [total, countedUntil] = [0, from]
+    for (const each of this.tierCalls) {
+      if (each.client !== client || each.space !== space) continue
+      if (excludesTier === 'key' && each.keys?.includes(key) === false) continue
+      const [start, end] = [Math.max(each.from, countedUntil), Math.min(each.until, endedAt)]
+      if (end <= start) continue
+      total += end - start
+      countedUntil = end
+    }
+    return total
   }
 
   /** Returns the calls of one workload by key, each list in the order of their starts. */

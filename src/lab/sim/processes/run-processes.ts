@@ -13,7 +13,9 @@ import type { Millis } from '../../../base/units.js'
 import type { Violation } from '../checks.js'
 import { checkCalls, type Fail } from './check-calls.js'
 import { Clients, type Programs } from './clients.js'
+import { conditionsOf } from './conditions.js'
 import { type Client, describe, History, recoveryMs } from './history.js'
+import { type KnownFault, knownFaults } from './known-faults.js'
 import { Nemesis } from './nemesis.js'
 import { perform } from './perform.js'
 import { type Operation, type Phase, type Plan, planOf, type Selection, type WorkloadName } from './plan.js'
@@ -28,11 +30,17 @@ export interface ProcessesOptions extends Selection {
   /** The same for another release, which some of the processes run. */
   readonly previous?: string | undefined
   readonly trace?: boolean | undefined
+  /** The default is this build's list, or an empty one if another build is tested. */
+  readonly knownFaults?: readonly KnownFault[] | undefined
 }
 
 export interface ProcessesOutcome {
   /** The first violation of each check. */
   readonly violations: readonly Violation<string>[]
+  /** The names of the known faults that have occurred. Their violations are left out of `violations`. */
+  readonly excused: ReadonlySet<string>
+  /** How often each named condition has occurred. */
+  readonly conditions: ReadonlyMap<string, number>
   readonly virtualMs: Millis
   readonly faults: ReadonlyMap<string, number>
   /** The number of calls by outcome. */
@@ -51,7 +59,8 @@ export async function runProcesses(seed: number, options: ProcessesOptions = {})
   const current = await loadProgram(options.build ?? ownBuild, 'current')
   const previous =
     options.previous === undefined ? undefined : await loadProgram(options.previous, 'previous')
-  const run = new Run(planOf(seed, options), { current, previous }, options.trace === true)
+  const known = options.knownFaults ?? (options.build === undefined ? knownFaults : [])
+  const run = new Run(planOf(seed, options), { current, previous }, known, options.trace === true)
   try {
     return await run.complete()
   } finally {
@@ -67,12 +76,14 @@ class Run {
   private readonly workloads: ReadonlyMap<WorkloadName, Workload>
   private readonly lines: string[] = []
   private readonly violations: Violation<string>[] = []
+  private readonly excused = new Set<string>()
   /** The number of operations that are running in live threads. */
   private running = 0
 
   constructor(
     private readonly plan: Plan,
     private readonly programs: Programs,
+    private readonly knownFaults: readonly KnownFault[],
     isTraced: boolean,
   ) {
     const note = (text: string) => {
@@ -94,8 +105,17 @@ class Run {
   private readonly fail: Fail = (check, ...evidence) => {
     if (this.violations.some((known) => known.check === check)) return
     const text = evidence.map((each) => (typeof each === 'string' ? each : describe(each))).join('; ')
-    const last = evidence.findLast((each) => typeof each !== 'string')
-    this.violations.push({ check, at: Math.min(this.system.now, last?.endedAt ?? this.system.now), text })
+    const calls = evidence.filter((each) => typeof each !== 'string')
+    const { history, plan, system } = this
+    const known = this.knownFaults.find(
+      (fault) => fault.checks.includes(check) && fault.matches({ calls, text, history, plan }),
+    )
+    if (known === undefined) {
+      this.violations.push({ check, at: Math.min(system.now, calls.at(-1)?.endedAt ?? system.now), text })
+    } else if (!this.excused.has(known.name)) {
+      this.excused.add(known.name)
+      system.note(`KNOWN ${known.name}: ${check}: ${text}`)
+    }
   }
 
   async complete(): Promise<ProcessesOutcome> {
@@ -112,10 +132,20 @@ class Run {
       outcomes[outcome] = (outcomes[outcome] ?? 0) + 1
       hash.update(`${outcome} ${end} ${found}`)
     }
-    const { violations, lines, nemesis } = this
+    const { violations, excused, lines, nemesis } = this
     const digest = hash.digest('hex').slice(0, 16)
     system.note(`digest ${digest}`)
-    return { violations, lines, outcomes, digest, faults: nemesis.counts, virtualMs: system.now }
+    const conditions = conditionsOf(history)
+    return {
+      violations,
+      excused,
+      conditions,
+      lines,
+      outcomes,
+      digest,
+      faults: nemesis.counts,
+      virtualMs: system.now,
+    }
   }
 
   /** Returns whether the run has reached its end. */
