@@ -8,8 +8,8 @@
 //
 // Invariant: only a successful response extends the time for which the backlog has drained.
 
+import { Chain, type Link } from '../../../base/chain.js'
 import type { Millis } from '../../../base/units.js'
-import { Chain, type Link } from './chain.js'
 
 export interface WaitingCall extends Link<WaitingCall> {
   readonly timeoutMs: Millis

@@ -4,10 +4,10 @@
 // Invariant: latencies and silences are in running time (pause-clock.ts), so they leave out the thread's own
 // pauses.
 
+import { Chain, type Link } from '../../../base/chain.js'
 import type { Key, Millis } from '../../../base/units.js'
 import type { Message } from '../../../core/protocol/envelope.js'
 import { shortShare } from './backlog.js'
-import { Chain, type Link } from './chain.js'
 import type { Deadline } from './deadline.js'
 
 /** An update or a transaction, which passes through a window as a whole (../call-window.ts). */
