@@ -2,7 +2,8 @@
 // later writes wait. When a write reaches the head, it may combine the writes behind it into one request.
 //
 // Invariant: a key has at most one write request in flight. Retries, second coordinators and different
-// gateways therefore cannot reorder its writes, whatever route each of them takes.
+// gateways therefore cannot reorder its writes, whatever route each of them takes. Nor can a clear: no write
+// goes to an earlier generation of the bucket than a write ahead of it has used.
 
 import { withoutGeneration } from '../../base/internal-key.js'
 import { NumberMap } from '../../base/number-map.js'
@@ -37,9 +38,15 @@ export class KeyQueue {
   /** A queue without an owner serves a single write that needs no order. */
   constructor(
     private readonly owner: WriteQueues | undefined,
-    readonly key: Key,
+    /** The key in the latest generation of its bucket that any write of this queue has used. */
+    public key: Key,
     readonly slot: number,
   ) {}
+
+  /** Records that a write has used the key in this generation. Later generations sort after earlier ones. */
+  noteGeneration(key: Key): void {
+    if (key > this.key) this.key = key
+  }
 
   /** Occupies a new queue for a write that is sent at once. */
   occupy(): this {

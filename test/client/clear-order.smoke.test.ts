@@ -1,0 +1,74 @@
+// A clear or a drop that takes effect while writes of one key are queued does not reorder them.
+
+import { expect, test } from 'vitest'
+import type { Writes } from '../../dist/client/bucket/parts.js'
+import type { ClusterCore } from '../../dist/client/cluster/core.js'
+import { conflicts, overwrite } from '../support/conflict-modes.js'
+import { openShared } from './helpers.js'
+
+const cluster = await openShared({ conflicts })
+
+/** Keeps the key's later writes in its queue until `step` has finished. */
+function holdQueue(name: string, step: () => Promise<unknown>): Promise<void> {
+  const bucket = cluster.bucket(name) as unknown as Internals
+  const { key, hash } = bucket.writes.locate('job')
+  const queue = bucket.core.current.requests.writes.create(key, hash).occupy()
+  return step().then(() => queue.release())
+}
+
+interface Internals {
+  readonly writes: Writes<unknown>
+  readonly core: ClusterCore
+}
+
+test('a delete that was called after an update also takes effect after it', async () => {
+  const jobs = cluster.bucket<string>('deleted')
+  const cleared = holdQueue('deleted', () => jobs.clear())
+  await Promise.all([cleared, jobs.update('job', () => 'running'), jobs.delete('job')])
+  expect((await jobs.get('job')).values).toEqual([])
+})
+
+test('puts that were called after an update also take effect after it', async () => {
+  const jobs = cluster.bucket<string>('replaced')
+  const cleared = holdQueue('replaced', () => jobs.clear())
+  const update = jobs.update('job', () => 'running')
+  await Promise.all([cleared, update, jobs.put('job', 'almost'), jobs.put('job', 'done')])
+  const expected = conflicts === 'siblings' ? ['running', 'almost', 'done'] : ['done']
+  expect((await jobs.get('job')).values.toSorted()).toEqual(expected.toSorted())
+})
+
+test('a put survives a clear whose effect an earlier update has seen', async () => {
+  const jobs = cluster.bucket<string>('declined')
+  await overwrite(jobs, 'job', 'old')
+  const cleared = holdQueue('declined', () => jobs.clear())
+  const [update] = await Promise.all([jobs.update('job', () => undefined), jobs.put('job', 'new'), cleared])
+  expect(update).toMatchObject({ written: false, value: undefined })
+  expect((await jobs.get('job')).values).toEqual(['new'])
+})
+
+test('a put survives a clear whose effect an earlier delete has reported', async () => {
+  const jobs = cluster.bucket<string>('reported')
+  await overwrite(jobs, 'job', 'old')
+  const cleared = holdQueue('reported', () => jobs.clear())
+  await Promise.all([jobs.delete('job'), jobs.put('job', 'new'), cleared])
+  // Only a delete in a bucket with siblings reads first, and so passes the clear.
+  expect((await jobs.get('job')).values).toEqual(conflicts === 'siblings' ? ['new'] : [])
+})
+
+test('a clear removes the queued puts that were called before it', async () => {
+  const jobs = cluster.bucket<string>('removed')
+  const cleared = holdQueue('removed', () => jobs.clear())
+  await Promise.all([jobs.put('job', 'first'), jobs.put('job', 'second'), cleared])
+  expect((await jobs.get('job')).values).toEqual([])
+})
+
+test('a put that is queued behind an update does not write to a dropped bucket', async () => {
+  const jobs = cluster.bucket<string>('dropped')
+  await overwrite(jobs, 'job', 'old')
+  const dropped = holdQueue('dropped', () => cluster.admin.dropBucket('dropped'))
+  const results = await Promise.allSettled([jobs.update('job', () => 'running'), jobs.put('job', 'done')])
+  await dropped
+  const refused = { status: 'rejected', reason: { code: 'bucket-dropped', outcome: 'refused' } }
+  expect(results).toMatchObject([refused, refused])
+  expect((await cluster.bucket('dropped').get('job')).values).toEqual([])
+})
