@@ -2,9 +2,10 @@
 // shape. No shape knows a workload, so every action meets hot keys, un-awaited calls and bursts.
 
 import type { Random } from '../../../base/random.js'
+import { arrive } from './arrivals.js'
 import type { Client, Disturbance, History } from './history.js'
 import { type Operation, type Plan, pick } from './plan.js'
-import { type Action, keyName, type Step, type Workload } from './workloads/workload.js'
+import { type Action, isOpen, keyName, type Step, type Workload } from './workloads/workload.js'
 
 interface Context {
   readonly plan: Plan
@@ -15,6 +16,8 @@ interface Context {
 
 /** With a fixed deadline, a queue of more calls than this may be refused. */
 const queuedCallsMax = 25
+
+const performers = { chain: repeat, pipeline: repeat, burst: repeat, sweep, crowd, arrivals: arrive }
 
 export async function perform(operation: Operation, client: Client, context: Context): Promise<void> {
   const { plan, history, workload } = context
@@ -27,15 +30,12 @@ export async function perform(operation: Operation, client: Client, context: Con
     thread.atExit.delete(end)
     overload.until = thread.system.now
   }
-  if (shape !== 'chain' && calls > queuedCallsMax && plan.options.timeout !== undefined)
+  const isLong = shape !== 'chain' && calls > queuedCallsMax
+  if (shape === 'arrivals' || (isLong && plan.options.timeout !== undefined))
     history.disturbances.push(overload)
   thread.atExit.add(end)
-  await (shape === 'sweep' ? sweep : repeat)({ ...operation, calls }, client, context)
+  await performers[shape]({ ...operation, calls }, client, context)
   end()
-}
-
-function isOpen({ leftAt, thread }: Client): boolean {
-  return leftAt > thread.system.now
 }
 
 async function repeat(operation: Operation, client: Client, context: Context): Promise<void> {
@@ -61,6 +61,23 @@ async function repeat(operation: Operation, client: Client, context: Context): P
   await Promise.all(started)
   // A later write would hide the loss of this one.
   if (shape === 'pipeline' && isOpen(client)) await workload.read(stepOf(key))
+}
+
+/** Makes a few calls at once, again and again, so that some are queued and some in flight at any moment. */
+async function crowd({ key, calls, valueBytes }: Operation, client: Client, context: Context): Promise<void> {
+  const { plan, workload, random } = context
+  const { thread } = client
+  const step = { client, key: keyName(key), random, valueBytes }
+  const choices = [...new Set(workload.actions)]
+  const gapMs = pick(random, [0, 0.5, 5])
+  const stopAt = thread.system.now + plan.stormMs
+  for (let left = calls; left > 0 && isOpen(client) && thread.system.now < stopAt; ) {
+    const length = Math.min(left, pick(random, [1, 1, 2, 4]))
+    left -= length
+    await Promise.all(Array.from({ length }, () => pick(random, choices)(step)))
+    if (isOpen(client) && random() < 0.5) await workload.read(step)
+    if (gapMs > 0) await thread.sleep(random() * gapMs)
+  }
 }
 
 async function sweep(operation: Operation, client: Client, context: Context): Promise<void> {

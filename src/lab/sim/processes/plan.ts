@@ -35,14 +35,31 @@ const workloadWeights = {
   counters: 1,
   locks: 1,
 }
-export type WorkloadName = keyof typeof workloadWeights
-export const workloadNames = Object.keys(workloadWeights) as readonly WorkloadName[]
+/** The same for wide seeds. Add a new workload at the end, because its position chooses its random stream. */
+const wideWorkloadWeights = {
+  ...workloadWeights,
+  lists: 3,
+}
+export type WorkloadName = keyof typeof wideWorkloadWeights
+export const workloadNames = Object.keys(wideWorkloadWeights) as readonly WorkloadName[]
 
 /**
  * A `chain` awaits each of its calls for one key, and a `pipeline` does not. A `burst` makes all of its calls
- * at once, each for a new key. A `sweep` runs one short chain for many of the usual keys at once.
+ * at once, each for a new key. A `sweep` runs one short chain for many of the usual keys at once. In a
+ * `crowd`, all processes mix all actions on one key. `arrivals` come at a steady rate, for one key.
  */
-export type Shape = 'chain' | 'pipeline' | 'burst' | 'sweep'
+export type Shape = 'chain' | 'pipeline' | 'burst' | 'sweep' | 'crowd' | 'arrivals'
+
+/**
+ * What a run adds to its short operations: `long` chains, pipelines and bursts, `crowds` just before each
+ * fault starts and ends, or `arrivals` that exceed the capacity of a queue. Only wide seeds have the last two.
+ */
+export type Load = 'long' | 'crowds' | 'arrivals'
+export const loads = weighted<Load>([
+  [2, 'long'],
+  [3, 'crowds'],
+  [1, 'arrivals'],
+])
 
 /**
  * The less usual habits of an application, each of which a seed switches on separately:
@@ -97,6 +114,7 @@ export interface Plan {
   readonly seed: number
   /** Whether the run may use the whole API and every kind of load. Other runs stress the common calls. */
   readonly isWide: boolean
+  readonly load: Load
   /** Faults start only before this time. */
   readonly stormMs: Millis
   readonly options: ClusterOptions & { readonly nodes: number; readonly memory: number }
@@ -118,6 +136,7 @@ export interface Selection {
 const MiB = 2 ** 20
 const stormMs: Millis = 4_000
 const aftermathMs: Millis = 600
+const crowdBytesMax = 30_000
 const operationCallsMax = 300
 const operationBytesMax = 2 * MiB
 
@@ -136,12 +155,21 @@ function choose<Name extends string>(random: Random, weights: Record<Name, numbe
   return [...new Set(Array.from({ length: count }, () => pick(random, names)))]
 }
 
+/** Gives all names the same weight. */
+function evenly<Name extends string>(weights: Record<Name, number>): Record<Name, number> {
+  return Object.fromEntries(Object.keys(weights).map((name) => [name, 1])) as Record<Name, number>
+}
+
 /** Two of three seeds from a million on are wide. Tests pin seeds of both kinds, so this rule is permanent. */
 export function isWideSeed(seed: number): boolean {
   return seed >= 1_000_000 && seed % 3 !== 1
 }
 
 export function planOf(seed: number, selection: Selection = {}): Plan {
+  const isWide = isWideSeed(seed)
+  const style = seededRandom(seed, 8)
+  const load = isWide ? pick(style, loads) : 'long'
+  const isCrowded = load === 'crowds'
   const random = seededRandom(seed, 2)
   const options: Plan['options'] = {
     nodes: pick(random, [3, 3, 4]),
@@ -158,15 +186,16 @@ export function planOf(seed: number, selection: Selection = {}): Plan {
   }))
   const setting = {
     seed,
-    isWide: isWideSeed(seed),
+    isWide,
+    load,
     stormMs,
     options,
     clients,
     diskMs: pick(random, [0.3, 0.3, 2, 8]),
-    keys: pick(random, [3, 12, 12, 24]),
-    workloads: choose(random, workloadWeights, pick(random, [1, 1, 1, 2, 3])),
+    keys: pick(random, isCrowded ? [2, 3, 6] : [3, 12, 12, 24]),
+    workloads: workloadsOf(random, isWide, load),
     habits: habitsOf(seededRandom(seed, 7)),
-    faults: faultsOf(seededRandom(seed, 3), clients.length),
+    faults: faultsOf(seededRandom(seed, 3), clients.length, isCrowded),
   }
   const kept = <T extends { index: number }>(all: readonly T[], indexes: ReadonlySet<number> | undefined) =>
     all.filter(({ index }) => indexes?.has(index) ?? true)
@@ -177,11 +206,16 @@ export function planOf(seed: number, selection: Selection = {}): Plan {
   }
 }
 
+function workloadsOf(random: Random, isWide: boolean, load: Load): WorkloadName[] {
+  if (!isWide) return choose(random, workloadWeights, pick(random, [1, 1, 1, 2, 3]))
+  return choose(random, wideWorkloadWeights, pick(random, load === 'long' ? [1, 1, 2, 3] : [2, 3, 4]))
+}
+
 function habitsOf(random: Random): Habit[] {
   return habits.filter((habit) => random() < (habit === 'sequences' ? 0.4 : 0.2))
 }
 
-function faultsOf(random: Random, clients: number): Fault[] {
+function faultsOf(random: Random, clients: number, isCrowded: boolean): Fault[] {
   const faults: Fault[] = []
   const add = (at: Millis, kind: FaultKind, ms: Millis, target = random()) =>
     faults.push({ index: faults.length, at: Math.round(at), kind, ms: Math.round(ms), target })
@@ -191,17 +225,21 @@ function faultsOf(random: Random, clients: number): Fault[] {
   for (let client = 0; client < clients && taskMs > 0; client++)
     if (random() < 0.7) add(0, 'busy-client', taskMs, (client + 0.5) / clients)
   if (random() < 0.06) return faults
-  const kinds = choose(random, faultWeights, pick(random, [1, 1, 2, 2, 4]))
-  const gapMs = pick(random, [1_500, 5_000, 12_000])
+  const kinds = choose(random, isCrowded ? evenly(faultWeights) : faultWeights, pick(random, [1, 1, 2, 2, 4]))
+  const gapMs = pick(random, isCrowded ? [1_500, 3_000] : [1_500, 5_000, 12_000])
   for (let at = 400 + random() * 1_000; at < stormMs; at += random() * gapMs)
     add(at, pick(random, kinds), msMax * (0.4 + 0.6 * random()))
   return faults
 }
 
-function operationsOf(random: Random, plan: Omit<Plan, 'operations'>): Operation[] {
+type Setting = Omit<Plan, 'operations'>
+type Draft = Omit<Operation, 'index'>
+
+function operationsOf(random: Random, plan: Setting): Operation[] {
   const larger = pick(random, [[], [2_000], [2_000, 30_000], [300_000], [2_000, 300_000]])
   const shapes = (['chain', 'pipeline', 'burst'] as const).filter(() => random() < 0.7)
-  const all: Omit<Operation, 'index'>[] = []
+  const all: Draft[] = []
+  const isLong = plan.load === 'long'
   const add = (phase: Phase, at: Millis, shape: Shape, calls: number, largerShare: number) => {
     const valueBytes = random() < largerShare ? (pick(random, larger) ?? 8) : 8
     const workload = pick(random, plan.workloads)
@@ -232,8 +270,8 @@ function operationsOf(random: Random, plan: Omit<Plan, 'operations'>): Operation
     add(phase, random() * aftermathMs, 'sweep', plan.keys, 0)
   }
   // Some applications load their data when they start.
-  if (random() < 0.25) add('storm', 0, 'burst', 1_000, 0)
-  if (random() < 0.2) addLong('aftermath', 0)
+  if (random() < 0.25 && isLong) add('storm', 0, 'burst', 1_000, 0)
+  if (random() < 0.2 && isLong) addLong('aftermath', 0)
   // Sweeps and long operations are expensive, so they are spent on the faults.
   const faults = plan.faults.filter(({ kind }) => kind !== 'busy-client')
   const near = () => {
@@ -247,7 +285,44 @@ function operationsOf(random: Random, plan: Omit<Plan, 'operations'>): Operation
     for (let left = 1 + randomBelow(random, 3), at = near(); left > 0; left--, at += 60 * random())
       add('storm', at, 'sweep', plan.keys, 0.3)
   }
-  for (let count = randomBelow(random, 4); count > 0; count--) addLong('storm', near())
+  if (isLong) for (let count = randomBelow(random, 4); count > 0; count--) addLong('storm', near())
+  else all.push(...(plan.load === 'crowds' ? crowdsOf(random, plan, larger) : arrivalsOf(random, plan)))
   const inOrder = all.sort((a, b) => Number(b.phase === 'storm') - Number(a.phase === 'storm') || a.at - b.at)
   return inOrder.map((operation, index) => ({ ...operation, index }))
+}
+
+/** Each workload has a crowd at the start and the end of each fault, and one in the aftermath. */
+function crowdsOf(random: Random, plan: Setting, larger: readonly number[]): Draft[] {
+  const crowdsAt = (phase: Phase, time: Millis) =>
+    plan.workloads.flatMap((workload) => {
+      const crowd = { phase, workload, shape: 'crowd', key: randomBelow(random, plan.keys) } as const
+      const at = Math.max(0, time - pick(random, [1, 5, 30, 100]) * random())
+      const valueBytes = Math.min(pick(random, [8, 8, pick(random, larger) ?? 8]), crowdBytesMax)
+      return plan.clients.map((_, client) => ({
+        ...crowd,
+        at,
+        client,
+        valueBytes,
+        calls: pick(random, [4, 10, 20]),
+      }))
+    })
+  const times = plan.faults
+    .filter(({ kind }) => kind !== 'busy-client')
+    .flatMap(({ at, ms, kind }) => [at, at + (kind.startsWith('pause-') ? ms : 300 * random())])
+  return [...times.flatMap((at) => crowdsAt('storm', at)), ...crowdsAt('aftermath', random() * aftermathMs)]
+}
+
+/** Arrivals outlast the faults, and most of them meet none, so that only their queue delays them. */
+function arrivalsOf(random: Random, plan: Setting): Draft[] {
+  const phase = pick(random, ['storm', 'aftermath', 'aftermath'] as const)
+  return plan.workloads.map((workload) => ({
+    phase,
+    at: Math.round(random() * aftermathMs),
+    client: randomBelow(random, plan.clients.length),
+    workload,
+    shape: 'arrivals',
+    calls: pick(random, [90, 120, 160]),
+    key: randomBelow(random, plan.keys),
+    valueBytes: 8,
+  }))
 }

@@ -2,6 +2,7 @@
 // recorded calls against that feature's guarantees.
 
 import type { Random } from '../../../../base/random.js'
+import type { Millis } from '../../../../base/units.js'
 import type { Fail } from '../check-calls.js'
 import { type Client, type History, nothing } from '../history.js'
 import { type Plan, type Shape, weighted } from '../plan.js'
@@ -11,6 +12,8 @@ export interface Step {
   readonly key: string
   readonly random: Random
   readonly valueBytes: number
+  /** If set, the function of an update, a transaction or a lock takes this long. */
+  readonly workMs?: Millis | undefined
 }
 
 /** Makes one or a few calls. It never rejects, because the history records the errors. */
@@ -21,6 +24,8 @@ export interface Workload {
   readonly settings: object
   /** An action appears once for each unit of its weight. The first one is the basic write. */
   readonly actions: readonly Action[]
+  /** The actions that take `workMs` each, one after another for a key. Steady arrivals prefer them. */
+  readonly queuedActions?: readonly Action[]
   /** Limits the length of operations, where the check or the feature cannot take long ones. */
   readonly callsMax?: Readonly<Partial<Record<Shape, number>>>
   readonly read: Action
@@ -42,6 +47,10 @@ export interface WorkloadContext {
 /** Returns the first action and a random subset of the others, each repeated by its weight. */
 export function chooseActions(random: Random, table: readonly (readonly [number, Action])[]): Action[] {
   return weighted(table.filter((_, at) => at === 0 || random() < 0.6))
+}
+
+export function isOpen({ leftAt, thread }: Client): boolean {
+  return leftAt > thread.system.now
 }
 
 export const keyPrefix = 'key-'
