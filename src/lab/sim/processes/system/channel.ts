@@ -6,7 +6,7 @@
 import { EventEmitter } from 'node:events'
 import { randomBelow } from '../../../../base/random.js'
 import type { Millis } from '../../../../base/units.js'
-import type { Thread } from './thread.js'
+import type { Handle, Thread } from './thread.js'
 
 type Parcel =
   | { readonly kind: 'bytes'; readonly bytes: Buffer }
@@ -16,12 +16,13 @@ type Parcel =
 /** The share of reads that stop in the middle of what has arrived. */
 const partialShare = 0.02
 
-export class Channel extends EventEmitter {
+export class Channel extends EventEmitter implements Handle {
   writable = true
   private peer: Channel = this
   private readonly inbox: { readonly parcel: Parcel; readonly at: Millis }[] = []
   private isFlowing = false
   private isText = false
+  private isReferenced = true
   /** When the last parcel arrives. */
   private arrivesAt: Millis = 0
 
@@ -37,15 +38,27 @@ export class Channel extends EventEmitter {
   private constructor(private thread: Thread) {
     super()
     thread.atExit.add(this.close)
-    this.on('newListener', (event) => event === 'message' && this.resume())
+    thread.handles.add(this)
+    // As in Node.js, a port's first listener references it, and removing the last one undoes that.
+    this.on('newListener', (event) => {
+      if (event !== 'message') return
+      if (this.listenerCount(event) === 0) this.ref()
+      this.resume()
+    })
+    this.on(
+      'removeListener',
+      (event) => event === 'message' && this.listenerCount(event) === 0 && this.unref(),
+    )
   }
 
   /** Transfers a port to another thread. */
   moveTo(thread: Thread): void {
     this.thread.atExit.delete(this.close)
+    this.thread.handles.delete(this)
     this.thread = thread
     if (thread.isDead) return this.close()
     thread.atExit.add(this.close)
+    thread.handles.add(this)
     this.poll()
   }
 
@@ -141,16 +154,31 @@ export class Channel extends EventEmitter {
     this.send({ kind: 'end' })
     this.writable = false
     this.thread.atExit.delete(this.close)
+    this.thread.handles.delete(this)
     this.thread.post(0, () => this.emit('close'))
   }
 
   readonly destroy = this.close
   readonly destroySoon = this.close
   readonly start = this.resume
-  ref(): void {}
-  unref(): void {}
   cork(): void {}
   uncork(): void {}
+
+  ref(): void {
+    this.isReferenced = true
+  }
+
+  unref(): void {
+    this.isReferenced = false
+  }
+
+  hasRef(): boolean {
+    return this.isReferenced && this.isFlowing
+  }
+
+  override toString(): string {
+    return `a ${this.listenerCount('message') > 0 ? 'port' : 'socket'} to ${this.peer.thread.name}`
+  }
 }
 
 /** Like `structuredClone`, but shared memory keeps its identity, and the ports are collected in `ports`. */

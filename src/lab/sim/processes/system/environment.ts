@@ -8,23 +8,30 @@ import { createRequire } from 'node:module'
 import * as os from 'node:os'
 import * as v8 from 'node:v8'
 import type { Millis } from '../../../../base/units.js'
-import { Channel } from './channel.js'
+import { Channel, clone } from './channel.js'
 import { openStore } from './disks.js'
 import { filePromises, fileSystem, simulatedLibc } from './files.js'
 import { net } from './sockets.js'
 import { Piscina, spawn } from './spawning.js'
-import { currentThread, phases, type Task } from './thread.js'
+import { currentThread, type Handle, phases, type Task } from './thread.js'
 import { listenForWakes, PipeWriters, waits } from './wakes.js'
 
 const wallAtStart: Millis = 1.7e12
 const uptimeAtStart: Millis = 1e6
 const immediateMs: Millis = 0.005
+/** The description of a timer quotes this much of its callback. */
+const sourceLengthMax = 80
 
-class Timer {
+type Callback = (...args: unknown[]) => void
+
+class Timer implements Handle {
+  private readonly thread = currentThread()
   private task: Task
+  private isReferenced = true
 
   constructor(
-    private readonly run: () => void,
+    private readonly run: Callback,
+    private readonly args: readonly unknown[],
     private readonly ms: Millis,
     private readonly repeats: boolean,
   ) {
@@ -32,16 +39,20 @@ class Timer {
   }
 
   private arm(): Task {
+    const { thread, run, args } = this
     const ms = this.ms >= 1 && this.ms < 2 ** 31 ? Math.trunc(this.ms) : 1
     const fire = () => {
       if (this.repeats) this.task = this.arm()
-      this.run()
+      else thread.handles.delete(this)
+      run(...args)
     }
-    return currentThread().post(ms, fire, phases.timers)
+    thread.handles.add(this)
+    return thread.post(ms, fire, phases.timers)
   }
 
   close(): void {
     this.task.isCancelled = true
+    this.thread.handles.delete(this)
   }
 
   refresh(): this {
@@ -51,23 +62,28 @@ class Timer {
   }
 
   hasRef(): boolean {
-    return true
+    return this.isReferenced
   }
 
   ref(): this {
+    this.isReferenced = true
     return this
   }
 
   unref(): this {
+    this.isReferenced = false
     return this
+  }
+
+  toString(): string {
+    const source = String(this.run).replace(/\s+/g, ' ').slice(0, sourceLengthMax)
+    return `${this.repeats ? 'an interval' : 'a timer'} of ${Math.round(this.ms)} ms for \`${source}\``
   }
 }
 
-type Callback = (...args: unknown[]) => void
-
 const timers = {
-  setTimeout: (run: Callback, ms: Millis, ...args: unknown[]) => new Timer(() => run(...args), ms, false),
-  setInterval: (run: Callback, ms: Millis, ...args: unknown[]) => new Timer(() => run(...args), ms, true),
+  setTimeout: (run: Callback, ms: Millis, ...args: unknown[]) => new Timer(run, args, ms, false),
+  setInterval: (run: Callback, ms: Millis, ...args: unknown[]) => new Timer(run, args, ms, true),
   clearTimeout: (timer?: Timer) => timer?.close(),
   clearInterval: (timer?: Timer) => timer?.close(),
   setImmediate(run: Callback, ...args: unknown[]) {
@@ -121,6 +137,21 @@ const workerThreads = {
   markAsUntransferable() {},
   getEnvironmentData: (name: unknown) => currentThread().environment.get(name),
   setEnvironmentData: (name: unknown, value: unknown) => currentThread().environment.set(name, value),
+  /** Delivers a `workerMessage` to another thread of this process. */
+  postMessageToThread(id: number, message: unknown): Promise<void> {
+    const sender = currentThread()
+    const receiver = sender.process.threads[id]
+    if (receiver === undefined || receiver.isDead) return Promise.reject(new Error('the thread has exited'))
+    const ports: Channel[] = []
+    const copy = clone(message, ports)
+    for (const port of ports) port.moveTo(receiver)
+    return new Promise((resolve) =>
+      receiver.post(sender.latency(), () => {
+        receiver.events.emit('workerMessage', copy)
+        sender.post(receiver.latency(), resolve)
+      }),
+    )
+  },
   MessageChannel: class {
     private readonly ports = Channel.pair(currentThread(), currentThread())
     readonly port1 = this.ports[0]

@@ -22,4 +22,8 @@ export interface Program {
   /** Initializes the module variables for a new thread, and switches to them. */
   instantiate(): ModuleState
   switchTo(state: ModuleState): void
+  /** Brings a thread's state up to date, if that thread has run last. */
+  save(): void
+  /** Whether this is one of the library's own classes. */
+  defines(type: unknown): boolean
 }

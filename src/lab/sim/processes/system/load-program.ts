@@ -6,6 +6,7 @@
 
 import { basename, dirname, join } from 'node:path'
 import { compileFunction } from 'node:vm'
+import { getOrInsert } from '../../../../base/maps.js'
 import type { LocalCluster } from '../../../../owner/cluster/cluster.js'
 import { globalsOfLibrary } from './environment.js'
 import type { Library, ModuleState, Program } from './library.js'
@@ -71,15 +72,26 @@ class LoadedProgram implements Program {
   readonly library = {} as Library & { readonly LocalCluster: typeof LocalCluster }
   private readonly variables: Variables
   private current: ModuleState | undefined
+  private readonly ownTypes = new WeakMap<object, boolean>()
 
-  constructor(code: string, filename: string) {
+  constructor(
+    private readonly code: string,
+    filename: string,
+  ) {
     const globals = { ...globalsOfLibrary(), exports: this.library }
     // The inner function lets the bundle declare the names of globals again.
     const body = `return (function () { 'use strict'; ${code} })()`
     const evaluate = compileFunction(body, Object.keys(globals), { filename })
     // Modules read the clock and the thread's ID while they load, so this needs a thread too.
     const system = new System(0, 0, () => {})
-    system.spawn('loader', { library: this.library, instantiate: () => [], switchTo() {} }).activate()
+    const loader = {
+      library: this.library,
+      instantiate: () => [],
+      switchTo() {},
+      save() {},
+      defines: () => false,
+    }
+    system.spawn('loader', loader).activate()
     try {
       this.variables = evaluate(...Object.values(globals))
     } finally {
@@ -99,16 +111,26 @@ class LoadedProgram implements Program {
   }
 
   instantiate(): ModuleState {
-    if (this.current !== undefined) this.variables.save(this.current)
+    this.save()
     this.current = this.variables.initialize()
     return this.current
   }
 
   switchTo(state: ModuleState): void {
     if (state === this.current) return
-    if (this.current !== undefined) this.variables.save(this.current)
+    this.save()
     this.variables.restore(state)
     this.current = state
+  }
+
+  save(): void {
+    if (this.current !== undefined) this.variables.save(this.current)
+  }
+
+  defines(type: unknown): boolean {
+    return (
+      typeof type === 'function' && getOrInsert(this.ownTypes, type, () => this.code.includes(String(type)))
+    )
   }
 }
 

@@ -4,9 +4,9 @@
 import { EventEmitter } from 'node:events'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { Channel } from './channel.js'
-import { currentThread, perSystem, type Thread } from './thread.js'
+import { currentThread, type Handle, perSystem, type Thread } from './thread.js'
 
-class Server extends EventEmitter {
+class Server extends EventEmitter implements Handle {
   listening = false
 
   constructor(
@@ -19,11 +19,21 @@ class Server extends EventEmitter {
   listen(path: string, done: () => void): void {
     writeFileSync(path, String(servers().push(this) - 1))
     this.listening = true
+    this.thread.handles.add(this)
     this.thread.soon(done)
   }
 
   close(): void {
     this.listening = false
+    this.thread.handles.delete(this)
+  }
+
+  hasRef(): boolean {
+    return true
+  }
+
+  override toString(): string {
+    return 'a server'
   }
 }
 
@@ -36,6 +46,8 @@ function connect(path: string): Channel {
   if (server === undefined || !server.listening || server.thread.isDead) {
     const [socket] = Channel.pair(thread, thread)
     const error = Object.assign(new Error('connect ECONNREFUSED'), { code: 'ECONNREFUSED' })
+    // Node.js destroys a socket that cannot connect.
+    socket.unref()
     thread.post(delayMs, () => socket.emit('error', error))
     return socket
   }

@@ -18,6 +18,8 @@ export class Piscina extends EventEmitter {
     super()
     const { parent, worker } = this
     worker.pause(5 + parent.random() * 40)
+    const handle = { hasRef: () => !worker.isDead, toString: () => `the worker ${worker.name}` }
+    parent.handles.add(handle)
     this.exited = new Promise((resolve) => {
       const report = () => {
         this.threads[0]?.emit('exit')

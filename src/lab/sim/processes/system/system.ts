@@ -30,6 +30,7 @@ export class System implements Kernel {
   private hasEntered = false
 
   constructor(
+    /** Determines the schedule: the latencies, and all randomness of the threads. */
     readonly seed: number,
     readonly diskMs: Millis,
     readonly note: (text: string) => void,

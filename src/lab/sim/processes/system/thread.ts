@@ -54,6 +54,12 @@ export interface Task {
   isCancelled: boolean
 }
 
+/** A timer, port, socket, server or worker that is open. `toString` describes it. */
+export interface Handle {
+  /** Whether it keeps the event loop of its thread running. */
+  hasRef(): boolean
+}
+
 /** The random streams below this number belong to the plan and the workloads. */
 const firstStream = 1_000_000
 
@@ -84,6 +90,8 @@ export class Thread {
   readonly events = new EventEmitter().setMaxListeners(0)
   /** Releases what the thread owns when it dies. */
   readonly atExit = new Set<() => void>()
+  /** The library's handles. What the application posts to its thread is not among them. */
+  readonly handles = new Set<Handle>()
   isDead = false
   private pausedUntil: Millis = 0
   private pausesMs: Millis = 0
@@ -113,6 +121,11 @@ export class Thread {
     const { program } = this.process
     if (this.modules === undefined) this.modules = program.instantiate()
     else program.switchTo(this.modules)
+  }
+
+  moduleVariables(): ModuleState {
+    this.process.program.save()
+    return this.modules ?? []
   }
 
   /** Draws the delay of a message or a wake-up. A few take much longer than the rest. */
