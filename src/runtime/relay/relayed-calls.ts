@@ -3,9 +3,10 @@
 //
 // Invariants: the holder receives the changes and the messages about its tables in the order in which they
 // were made. Calls wait for the batch in flight and then leave together, which bounds the holder's work per
-// turn.
+// turn. A change whose call has failed is not kept for the holder, which would decline it.
 
 import { Reader, viewOf, Writer } from '../../base/bytes.js'
+import { Chain, type Link } from '../../base/chain.js'
 import { limits } from '../../base/limits.js'
 import { queueMicrotask } from '../threads/clock.js'
 import type { Lease } from '../threads/leases.js'
@@ -27,45 +28,25 @@ const batchesMax = 4
 /** The holder declines further reads of a batch. The client repeats them as gets (relayed-reads.ts). */
 const resultBytesMax = 1024 * 1024
 
-interface OpenCall {
+interface UnsentMessage extends Link<Unsent> {
+  readonly message: RelayToHolder
+}
+
+interface OpenCall extends Link<Unsent> {
   readonly call: CacheCall
   readonly resolve: (result: CallResult) => void
 }
 
-type Unsent = OpenCall | { readonly message: RelayToHolder }
-
-/** A queue that drops its consumed part from time to time. */
-class Backlog<T> {
-  private items: T[] = []
-  private head = 0
-
-  get size(): number {
-    return this.items.length - this.head
-  }
-
-  get first(): T | undefined {
-    return this.items[this.head]
-  }
-
-  push(item: T): void {
-    this.items.push(item)
-  }
-
-  dropFirst(): void {
-    if (2 * ++this.head < this.items.length) return
-    this.items = this.items.slice(this.head)
-    this.head = 0
-  }
-}
+type Unsent = OpenCall | UnsentMessage
 
 /** The client's side. */
 export class RelayedCalls {
   /** Increases whenever the holder responds. */
   replies = 0
-  private readonly unsent = new Backlog<Unsent>()
+  private readonly unsent = new Chain<Unsent>()
   /** The reads and stores that pass a burst of changes, which they need not wait for. */
-  private readonly passing = new Backlog<OpenCall>()
-  private unsentChanges = 0
+  private readonly passing = new Chain<Unsent>()
+  private readonly unsentChanges = new Map<CacheCall, OpenCall>()
   private unsentMessages = 0
   private readonly sent = new Map<number, OpenCall>()
   private lastSent = 0
@@ -87,17 +68,28 @@ export class RelayedCalls {
   send(call: CacheCall): Promise<CallResult> {
     if (this.isHeld) return Promise.resolve(declined)
     const { unsent, passing } = this
-    const passes = call.type !== 'change' && this.unsentChanges >= limits.turnMessagesMax
+    const passes = call.type !== 'change' && this.unsentChanges.size >= limits.turnMessagesMax
     const backlog = passes ? passing : unsent
     if (backlog.size % limits.turnMessagesMax === 0) queueMicrotask(this.flush)
-    if (call.type === 'change') this.unsentChanges++
-    return new Promise((resolve) => backlog.push({ call, resolve }))
+    return new Promise((resolve) => {
+      const open = { call, resolve, previous: undefined, next: undefined }
+      backlog.push(open)
+      if (call.type === 'change') this.unsentChanges.set(call, open)
+    })
+  }
+
+  /** Frees a change whose call has failed, unless it has been sent. Its result then never arrives. */
+  withdraw(call: CacheCall): void {
+    const open = this.unsentChanges.get(call)
+    if (open === undefined) return
+    this.unsentChanges.delete(call)
+    this.unsent.remove(open)
   }
 
   /** Sends a message after all earlier changes. */
   postInOrder(message: RelayToHolder): void {
     if (this.unsent.size === 0) return this.post(message)
-    this.unsent.push({ message })
+    this.unsent.push({ message, previous: undefined, next: undefined })
     this.unsentMessages++
     this.flush()
   }
@@ -106,7 +98,7 @@ export class RelayedCalls {
     const { unsent, passing } = this
     for (let next = unsent.first; next !== undefined || passing.size > 0; next = unsent.first) {
       if (next !== undefined && 'message' in next) {
-        unsent.dropFirst()
+        unsent.remove(next)
         this.unsentMessages--
         this.post(next.message)
       } else if (this.hasRoom) this.sendBatch()
@@ -128,14 +120,14 @@ export class RelayedCalls {
     this.post({ type: 'relay-calls', bytes: viewOf(batch.bytes, 0, batch.length) })
   }
 
-  private addToBatch(backlog: Backlog<Unsent>): void {
+  private addToBatch(backlog: Chain<Unsent>): void {
     const { batch } = this
     const end = batch.length + batchBytesMax
     for (let count = 0; count < limits.turnMessagesMax && batch.length < end; count++) {
       const next = backlog.first
       if (next === undefined || 'message' in next) break
-      backlog.dropFirst()
-      if (next.call.type === 'change') this.unsentChanges--
+      backlog.remove(next)
+      if (next.call.type === 'change') this.unsentChanges.delete(next.call)
       this.sent.set(++this.lastSent, next)
       writeCall(batch, next.call)
     }
@@ -166,9 +158,10 @@ export class RelayedCalls {
   /** Declines the calls that have not been sent, and all later ones, because the holder is shutting down. */
   hold(): void {
     this.isHeld = true
+    this.unsentChanges.clear()
     for (const backlog of [this.passing, this.unsent]) {
       for (let next = backlog.first; next !== undefined; next = backlog.first) {
-        backlog.dropFirst()
+        backlog.remove(next)
         if ('message' in next) this.post(next.message)
         else next.resolve(declined)
       }

@@ -14,7 +14,7 @@ import { limits } from '../../base/limits.js'
 import type { Key, NodeId, RequestId } from '../../base/units.js'
 import { type Envelope, type Message, PlainEnvelope } from '../../core/protocol/envelope.js'
 import type { Get } from '../../core/protocol/read.js'
-import { isExact, type Put } from '../../core/protocol/write.js'
+import { isExact } from '../../core/protocol/write.js'
 import { KeyWords } from '../../core/ring/key-words.js'
 import { merge } from '../../core/versions/merge.js'
 import type { StoredObject } from '../../core/versions/object.js'
@@ -105,7 +105,10 @@ export interface ReadPorts {
 }
 
 interface Queued {
-  readonly request: Envelope<Get | Put>
+  readonly id: RequestId
+  readonly hash: number
+  /** Undefined for a put, which is in `puts`. */
+  readonly get: Envelope<Get> | undefined
   /** The bucket's w, or 0 for a request that only waits for the gets before it. */
   readonly w: number
 }
@@ -117,6 +120,8 @@ export class RelayedReads {
   private readonly lastOf = new Map<number, Queued>()
   /** The versions that the holder found for declined gets. They include this thread's writes. */
   private readonly known = new WeakMap<Message, StoredObject>()
+  /** The puts in the queue, by the message of their open request. A put that ends thus frees its value. */
+  private readonly puts = new WeakMap<Message, Envelope>()
   private readonly batch = new Writer()
   private isBusy = false
   private isBatchFull = false
@@ -134,10 +139,13 @@ export class RelayedReads {
     // While the holder hangs, the queue fills with requests that have timed out.
     if (this.queue.length > limits.requestsInFlightMax) return false
     const isRead = mayRead && message.type === 'get' && !isExact(message)
-    if (!isRead && !this.lastOf.has(message.hash | 0)) return false
-    const queued = { request: envelope as Envelope<Get | Put>, w: isRead ? this.ports.wOf(message.key) : 0 }
+    const hash = message.hash | 0
+    if (!isRead && !this.lastOf.has(hash)) return false
+    const get = message.type === 'get' ? (envelope as Envelope<Get>) : undefined
+    if (get === undefined) this.puts.set(this.ports.messageOf(envelope.request) ?? message, envelope)
+    const queued = { id: envelope.request, hash, get, w: isRead ? this.ports.wOf(message.key) : 0 }
     this.queue.push(queued)
-    this.lastOf.set(message.hash | 0, queued)
+    this.lastOf.set(hash, queued)
     if (!this.isBusy) void settled.then(this.sendBatch)
     this.isBusy = true
     return true
@@ -147,9 +155,9 @@ export class RelayedReads {
     const { batch } = this
     batch.reset()
     this.isBatchFull = this.queue.length > batchRequestsMax
-    for (const { request, w } of this.queue.slice(0, batchRequestsMax)) {
-      if (w === 0) continue
-      const { hash, n, r, conflicts, key } = request.message as Get
+    for (const { get, w } of this.queue.slice(0, batchRequestsMax)) {
+      if (get === undefined || w === 0) continue
+      const { hash, n, r, conflicts, key } = get.message
       batch.u32(hash)
       batch.u8(n)
       batch.u8(r)
@@ -170,13 +178,15 @@ export class RelayedReads {
     let done = 0
     // A response may run a merge function, whose calls extend the queue.
     for (const queued of this.queue) {
-      const { request, w } = queued
+      const { id, hash, get, w } = queued
       if (w > 0 && reader.rest === 0) break
       done++
-      const hash = request.message.hash | 0
       if (this.lastOf.get(hash) === queued) this.lastOf.delete(hash)
-      if (w > 0 && this.complete(request, reader.u8(), reader.raw(reader.varint()), bypassesNodes)) continue
-      if (this.ports.messageOf(request.request) !== undefined) this.ports.sendToGateway(request)
+      if (get && w > 0 && this.complete(get, reader.u8(), reader.raw(reader.varint()), bypassesNodes))
+        continue
+      const message = this.ports.messageOf(id)
+      const request = message && (get ?? this.puts.get(message))
+      if (request !== undefined) this.ports.sendToGateway(request)
     }
     this.queue.splice(0, done)
     this.isBusy = this.queue.length > 0
@@ -185,7 +195,7 @@ export class RelayedReads {
 
   /** Returns false if the get needs a gateway. */
   private complete(
-    { from, request, message }: Envelope<Get | Put>,
+    { from, request, message }: Envelope<Get>,
     node: NodeId,
     bytes: Buffer,
     bypassesNodes: boolean,

@@ -87,6 +87,26 @@ test('a burst leaves a few batches at a time, which a read passes and an invalid
   expect(order.slice(count)).toEqual([`${count - 1}`, 'relay-invalidate', 'last'])
 })
 
+test('a withdrawn change leaves the backlog, and the calls around it keep their order', async () => {
+  const { client, seen, deliver } = connect()
+  const deadline = { endsAt: 0, timeoutMs: 1, isElastic: false }
+  const [sent, ...waiting] = ['sent', 'a', 'b', 'c', 'd'].map((text) => ({
+    ...read(text),
+    type: 'change',
+    entry: noBytes,
+    deadline,
+    scopeSlots: [],
+  }))
+  const result = client.send(sent)
+  await Promise.resolve()
+  for (const call of waiting) void client.send(call)
+  for (const call of [sent, waiting[0], waiting[2]]) client.withdraw(call)
+  client.postInOrder({ type: 'relay-invalidate' })
+  for (let messages = 0; messages < 3; messages++) await deliver()
+  expect(seen.map(({ text, type }) => text ?? type)).toEqual(['sent', 'b', 'd', 'relay-invalidate'])
+  expect([await result, client.isAwaiting]).toEqual([{ type: 'no' }, false])
+})
+
 test('a call that waits in the holder delays no later one', async () => {
   let finish = (_result: object) => {}
   const slow = new Promise((resolve) => {

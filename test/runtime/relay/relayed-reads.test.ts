@@ -1,5 +1,8 @@
 // Tests the gets that a holder declines, postpones or answers with corrupt bytes.
 
+import { setImmediate } from 'node:timers/promises'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import { expect, test } from 'vitest'
 import { encodeObject } from '../../../dist/core/versions/object-codec.js'
 import { answerReads, RelayedReads } from '../../../dist/runtime/relay/relayed-reads.js'
@@ -57,6 +60,19 @@ test("a key's requests follow a declined get in call order, unless they have end
   open.delete(2)
   expect(await roundTrip()).toEqual(['sent 1', 'sent 3', 'sent 4'])
   expect([call(6, 'put'), call(7, 'get', { w: 2 })]).toEqual([false, false])
+})
+
+test('a put that ends while it waits for a get frees its value', async () => {
+  setFlagsFromString('--expose-gc')
+  const { open, call, roundTrip } = connect(undefined)
+  call(1, 'get')
+  for (const request of [2, 3]) call(request, 'put', { value: Buffer.alloc(1) })
+  const value = new WeakRef(open.get(2).value)
+  open.delete(2)
+  await setImmediate()
+  runInNewContext('gc')()
+  expect(value.deref()).toBeUndefined()
+  expect(await roundTrip()).toEqual(['sent 1', 'sent 3'])
 })
 
 test('large results take several round trips, and a put waits for all of them', async () => {
