@@ -3,6 +3,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { limits } from '../../../dist/base/limits.js'
 import { ChangeDeadline } from '../../../dist/client/cache/changes/change-deadline.js'
+import { CacheCallRunner } from '../../../dist/owner/attach/cache-calls.js'
 import { attachRelayed } from '../../runtime/relay/attach-relayed.js'
 import { folderOfFile } from '../../support/end-of-file.js'
 import { openSmall } from '../helpers.js'
@@ -146,7 +147,7 @@ test('a set that waits in the holder does not outlive a later clear of its names
   expect(await shop.get('a')).toBeUndefined()
 })
 
-test('a change that the holder receives after its deadline has no effect', async () => {
+test('a change that the holder receives after its deadline has no effect, and a failed one is not sent', async () => {
   const { cluster, port, cache } = await open()
   const { changes } = cache.context
   vi.spyOn(changes, 'deadline').mockReturnValue(new ChangeDeadline({ timeoutMs: 1, isTimeoutElastic: false }))
@@ -154,11 +155,17 @@ test('a change that the holder receives after its deadline has no effect', async
   const post = vi
     .mocked(port.postMessage)
     .mockImplementation((message) => held.push(structuredClone(message)))
-  await expect(cache.set('warm', 'late')).rejects.toMatchObject({ code: 'deadline' })
+  const first = cache.set('warm', 'late')
+  await vi.waitFor(() => expect(held.map(({ type }) => type)).toContain('relay-calls'), { interval: 1 })
+  for (const set of [first, cache.set('unsent', 'late')].map((each) => each.catch(({ code }) => code)))
+    expect(await set).toBe('deadline')
   await cluster.cache('pages').set('warm', 'newer')
   post.mockRestore()
   for (const message of held) port.postMessage(message)
+  const change = vi.spyOn(CacheCallRunner.prototype, 'change')
+  onTestFinished(() => change.mockRestore())
   expect(await cache.get('warm')).toBe('newer')
+  expect(change.mock.calls.map(([, { text }]) => text)).toEqual(['warm'])
 })
 
 test('a delete that the holder ends without its node gives the next change no new timeout', async () => {

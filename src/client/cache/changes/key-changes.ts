@@ -61,10 +61,12 @@ function callOf(
 }
 
 function askHolder(holder: HolderCalls, call: ChangeCall, deadline: ChangeDeadline): Promise<CallResult> {
-  return deadline.wait(holder.change(call), 'the holder process', {
+  const result = deadline.wait(holder.change(call), 'the holder process', {
     progress: holder.progress,
     extraMs: fenceMsMax,
   })
+  result.catch(() => holder.withdraw(call))
+  return result
 }
 
 function afterDecline<R>(result: CallResult, apply: () => R | Promise<R>): R | Promise<R> {

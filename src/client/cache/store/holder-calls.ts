@@ -109,6 +109,11 @@ export class HolderCalls {
     return this.calls.send(call)
   }
 
+  /** Call this when a change has failed without a result, so that its value is freed. */
+  withdraw(call: ChangeCall): void {
+    this.calls.withdraw(call)
+  }
+
   /**
    * Returns whether the key of a delete existed, or undefined if the holder has declined the change. It tells
    * `deadline` whether the change has ended without its node.
