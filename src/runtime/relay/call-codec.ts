@@ -66,6 +66,8 @@ export type CallResult =
    * without responding.
    */
   | { readonly type: 'declined'; readonly mayHaveApplied?: true }
+  /** The holder has not run a read, because the results of its batch are too large. */
+  | { readonly type: 'batch-full' }
   /** `entry` is empty if the key has none. With a `lease`, the key has no outcome either. */
   | { readonly type: 'found'; readonly entry: Uint8Array; readonly lease: Lease | undefined }
   /**
@@ -78,9 +80,10 @@ export type CallResult =
 
 export const noBytes: Uint8Array = Buffer.alloc(0)
 export const declined: CallResult = { type: 'declined' }
+export const batchFull: CallResult = { type: 'batch-full' }
 
 const callKinds = ['read', 'store', 'change'] as const
-const resultKinds = ['declined', 'found', 'yes', 'no', 'failed'] as const
+const resultKinds = ['declined', 'found', 'yes', 'no', 'failed', 'batch-full'] as const
 /** This bit of a result's kind stands for `hasGivenUp`. */
 const givenUpBit = 0x80
 
@@ -146,7 +149,7 @@ export function readResult(reader: Reader): CallResult {
   const type = resultKinds[kind & ~givenUpBit]
   if (type === undefined) throw new Malformed('unknown result of a cache call')
   if (type === 'failed') return { type, failure: reader.raw(reader.varint()) }
-  if (type === 'declined') return declined
+  if (type === 'declined' || type === 'batch-full') return { type }
   if (type !== 'found') return kind & givenUpBit ? { type, hasGivenUp: true } : { type }
   const entry = reader.raw(reader.varint())
   return { type, entry, lease: reader.u8() === 1 ? readLease(reader) : undefined }

@@ -11,6 +11,7 @@ import { limits } from '../../base/limits.js'
 import { queueMicrotask } from '../threads/clock.js'
 import type { Lease } from '../threads/leases.js'
 import {
+  batchFull,
   type CacheCall,
   type CallResult,
   declined,
@@ -25,7 +26,7 @@ import type { RelayedLeases } from './relayed-leases.js'
 const batchBytesMax = 256 * 1024
 /** A full batch, or one that a message waits for, leaves while fewer than this many are in flight. */
 const batchesMax = 4
-/** The holder declines further reads of a batch. The client repeats them as gets (relayed-reads.ts). */
+/** The holder runs no further reads of a batch. The client repeats them as gets (relayed-reads.ts). */
 const resultBytesMax = 1024 * 1024
 
 interface UnsentMessage extends Link<Unsent> {
@@ -205,7 +206,7 @@ export class CallServer {
     for (const reader = new Reader(batch); reader.rest > 0; ) {
       const call = readCall(reader)
       const number = ++this.lastReceived
-      const result = call.type === 'read' && results.length >= resultBytesMax ? declined : run(call)
+      const result = call.type === 'read' && results.length >= resultBytesMax ? batchFull : run(call)
       if (result instanceof Promise) void result.then((late) => this.respondLater(number, late))
       else {
         results.varint(number)

@@ -122,7 +122,7 @@ test('a call that waits in the holder delays no later one', async () => {
   expect(await first).toEqual({ type: 'yes' })
 })
 
-test('the holder declines the reads of a batch once its results are large', async () => {
+test('the holder runs no more reads of a batch once its results are large', async () => {
   const { client, deliver } = connect(() => ({
     type: 'found',
     entry: Buffer.alloc(600_000),
@@ -130,7 +130,7 @@ test('the holder declines the reads of a batch once its results are large', asyn
   }))
   const sent = Promise.all(['a', 'b', 'c'].map((text) => client.send(read(text))))
   await deliver()
-  expect((await sent).map(({ type }) => type)).toEqual(['found', 'found', 'declined'])
+  expect((await sent).map(({ type }) => type)).toEqual(['found', 'found', 'batch-full'])
 })
 
 test('when the holder shuts down, sent calls are answered and the others declined', async () => {
