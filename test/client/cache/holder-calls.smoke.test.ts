@@ -3,7 +3,9 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { limits } from '../../../dist/base/limits.js'
 import { ChangeDeadline } from '../../../dist/client/cache/changes/change-deadline.js'
+import { probesOf } from '../../../dist/client/cache/thread/probes.js'
 import { CacheCallRunner } from '../../../dist/owner/attach/cache-calls.js'
+import { Transport } from '../../../dist/runtime/threads/transport.js'
 import { attachRelayed } from '../../runtime/relay/attach-relayed.js'
 import { folderOfFile } from '../../support/end-of-file.js'
 import { openSmall } from '../helpers.js'
@@ -178,6 +180,31 @@ test('a delete that the holder ends without its node gives the next change no ne
     expect(await Promise.all([cache.delete('a'), cache.set('a', 1)])).toEqual([true, undefined])
     expect(follow).toHaveBeenLastCalledWith(expect.anything(), !hasGivenUp)
   }
+})
+
+test("a probe goes to its node's own gateway, and the holder does not answer it", async () => {
+  const { client } = await open({}, { nodes: 3 })
+  const post = vi.spyOn(Transport.prototype, 'post')
+  onTestFinished(() => post.mockRestore())
+  const probes = probesOf(client.core.current)
+  for (const node of [3, 3, 1, 2]) await probes.get(node)()
+  const gets = post.mock.calls.filter(([{ message }]) => message.type === 'get')
+  expect(gets.map(([{ to }]) => to.node)).toEqual([3, 3, 1, 2])
+})
+
+test('beside a hung node, a memory-only cache still shares loads, and finds many large entries', async () => {
+  const { cluster, cache } = await open()
+  const own = cluster.cache('pages')
+  const [keys, large] = [keysOf(8), 'x'.repeat(200_000)]
+  for (const key of keys) await own.set(key, large)
+  const { breaker, leases } = cache.context.tables
+  breaker.silent.set(1, { since: 0, isOpen: true })
+  onTestFinished(() => breaker.responded(1))
+  expect((await cache.getMany(keys)).map((value) => value === large)).not.toContain(false)
+
+  const wait = vi.spyOn(leases, 'wait')
+  const loaded = own.getOrSet('a', () => vi.waitUntil(() => wait.mock.calls.length > 0, { interval: 1 }))
+  expect(await Promise.all([cache.getOrSet('a', () => 'again'), loaded])).toEqual([true, true])
 })
 
 test('a client whose calls are malformed loses only its own connection', async () => {

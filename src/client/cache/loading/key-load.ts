@@ -339,7 +339,10 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
     const { waiters } = this
     this.phase = { name: 'waiting', lease }
     const { tables, entries } = this.context
-    const node = entries.nodeOf(this.request.key)
+    // The holder writes to the front for a socket client, which needs no node.
+    const isStoredByHolder =
+      entries.holder !== undefined && entries.valuePath.bucket.properties.durability === 'memory'
+    const node = isStoredByHolder ? holder : entries.nodeOf(this.request.key)
     if (tables.breaker.isOpen(node) && !entries.usesFront) return 'stuck'
     this.classify('joined')
     // Watching a lease takes timers and signals, so a batch does it for one window at a time.

@@ -45,8 +45,12 @@ export class HolderCalls {
   /** Resolves to `missingEntry` if the key has no entry, and to undefined if the nodes must be asked. */
   read(text: string, isOutcome: boolean, terms: LeaseTerms | undefined): Promise<CacheEntry | undefined> {
     const { calls, cache } = this
-    return this.tables.breaker.guard(holder, async () => {
-      const result = await calls.send({ type: 'read', cache, text, isOutcome, terms })
+    const { breaker } = this.tables
+    return breaker.guard(holder, async () => {
+      const call = { type: 'read', cache, text, isOutcome, terms } as const
+      let result = await calls.send(call)
+      // A get would be skipped if the key's node hangs, although the holder may have the entry.
+      while (result.type === 'batch-full' && breaker.isProbing) result = await calls.send(call)
       if (result.type !== 'found') return undefined
       const entry = result.entry.length === 0 ? undefined : new CacheEntry(result.entry)
       if (result.lease !== undefined && terms !== undefined) this.grant(terms, result.lease, entry)

@@ -50,6 +50,11 @@ export class CircuitBreaker {
     return this.outageOf(node) !== undefined
   }
 
+  /** True from the start of a probe until its node responds. */
+  get isProbing(): boolean {
+    return this.silent.size > 0
+  }
+
   /** Returns a number that identifies the node's current outage, if it has one. */
   outageOf(node: NodeId): number | undefined {
     if (this.holderState === 'bypassed') return noHolder
