@@ -1,4 +1,4 @@
-// The parts of `ringspun sim` that only `--processes` needs: finding the builds, and shrinking a seed.
+// The parts of `ringspun sim` that only `--processes` needs: reading its options, and shrinking a seed.
 
 import { existsSync, realpathSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -6,15 +6,22 @@ import { canMapMemory } from '../../base/system/shared-memory.js'
 import { type ProcessesOptions, runProcesses } from '../../lab/sim/processes/run-processes.js'
 import { shrinkProcesses } from '../../lab/sim/processes/shrink.js'
 import { commandOf } from '../../lab/sim/shrink.js'
-import { type Arguments, UsageError } from '../terminal/arguments.js'
+import { type Arguments, integerOption, UsageError } from '../terminal/arguments.js'
 import { print } from '../terminal/output.js'
 
-export type Builds = Pick<ProcessesOptions, 'build' | 'previous'>
+export interface ProcessesTask extends Pick<ProcessesOptions, 'build' | 'previous' | 'schedule'> {
+  /** The real path of the `dist` folder with which the tested build is compared. */
+  readonly against: string | undefined
+  /** Whether the search fails if a named condition never occurs. */
+  readonly requiresConditions: boolean
+}
+
+const ownOptions = ['build', 'previous', 'against', 'schedule', 'require-conditions']
+const schedulesMax = 1_000
 
 const compatible = [
   'processes',
-  'build',
-  'previous',
+  ...ownOptions,
   'seeds',
   'jobs',
   'faults',
@@ -25,20 +32,33 @@ const compatible = [
 ]
 
 /** Validates the arguments of `--processes`. Returns undefined if that option is not given. */
-export async function buildsOf(given: Arguments, names: readonly string[]): Promise<Builds | undefined> {
+export async function processesTaskOf(
+  given: Arguments,
+  names: readonly string[],
+): Promise<ProcessesTask | undefined> {
   if (given['processes'] !== true) {
-    if (given['build'] === undefined && given['previous'] === undefined) return undefined
-    throw new UsageError('--build and --previous need --processes')
+    const stray = ownOptions.find((name) => given[name] !== undefined)
+    if (stray === undefined) return undefined
+    throw new UsageError(`--${stray} needs --processes`)
   }
   const conflict = names.find((name) => given[name] && !compatible.includes(name))
   if (conflict !== undefined) throw new UsageError(`--processes cannot be combined with --${conflict}`)
-  const builds = { build: distOf(given, 'build'), previous: distOf(given, 'previous') }
+  const search = ['against', 'require-conditions'].find((name) => given[name])
+  if (search !== undefined && (given['trace'] || given['shrink']))
+    throw new UsageError(`--${search} cannot be combined with --trace or --shrink`)
+  const task = {
+    build: distOf(given, 'build'),
+    previous: distOf(given, 'previous'),
+    against: distOf(given, 'against'),
+    schedule: integerOption(given, 'schedule', 0, schedulesMax),
+    requiresConditions: given['require-conditions'] === true,
+  }
   const obstacle = canMapMemory()
   if (obstacle !== undefined) throw new UsageError(`--processes needs shared memory: ${obstacle}`)
   await import('rolldown').catch(() => {
     throw new UsageError('--processes needs a bundler that is not installed: npm install --save-dev rolldown')
   })
-  return builds
+  return task
 }
 
 function distOf(given: Arguments, name: string): string | undefined {
@@ -49,9 +69,9 @@ function distOf(given: Arguments, name: string): string | undefined {
 }
 
 /** Returns the options that select this simulation in the command that replays a seed. */
-export function processesFlags({ build, previous }: Builds): string {
+export function processesFlags({ build, previous, schedule }: ProcessesOptions): string {
   const flag = (name: string, dist: string | undefined) => (dist ? ` --${name} ${dirname(dist)}` : '')
-  return ` --processes${flag('build', build)}${flag('previous', previous)}`
+  return ` --processes${flag('build', build)}${flag('previous', previous)}${schedule ? ` --schedule ${schedule}` : ''}`
 }
 
 /** Prints the history of the smallest failing run, and returns the exit code. */

@@ -5,11 +5,13 @@ import { hostsPlanOf } from '../../lab/sim/hosts/plan.js'
 import { runHosts } from '../../lab/sim/hosts/run-hosts.js'
 import { runKeptCaches } from '../../lab/sim/kept-caches.js'
 import { type PlanOptions, planOf } from '../../lab/sim/plan.js'
-import { type ProcessesOptions, runProcesses } from '../../lab/sim/processes/run-processes.js'
+import { type ProcessesOutcome, runProcesses } from '../../lab/sim/processes/run-processes.js'
 import { runRingChanges } from '../../lab/sim/ring-changes/run-ring-changes.js'
 import { runPlan } from '../../lab/sim/run.js'
 import { runShortRuns } from '../../lab/sim/short-runs.js'
 import { runTransactions } from '../../lab/sim/transactions/run-transactions.js'
+import type { ProcessesTask } from './sim-processes.js'
+import type { SearchResult } from './sim-search.js'
 
 export interface SeedsTask
   extends Pick<PlanOptions, 'nodes' | 'copies' | 'seconds' | 'faults' | 'operations'> {
@@ -28,7 +30,7 @@ export interface SeedsTask
   /** Whether the members and the properties of the buckets change at the same time. */
   readonly ringChanges: boolean
   /** Set if the real client runs in several processes. */
-  readonly processes?: Pick<ProcessesOptions, 'build' | 'previous'> | undefined
+  readonly processes?: ProcessesTask | undefined
 }
 
 export interface SeedResult {
@@ -39,6 +41,8 @@ export interface SeedResult {
   readonly faults: ReadonlyMap<string, number>
   readonly rare: ReadonlyMap<string, { taken: number; seen: number }>
   readonly outcomes: Readonly<Record<string, number>>
+  /** Set if the real client has run in several processes. */
+  readonly search: SearchResult | undefined
 }
 
 export async function runSeeds(task: SeedsTask): Promise<SeedResult[]> {
@@ -48,9 +52,23 @@ export async function runSeeds(task: SeedsTask): Promise<SeedResult[]> {
     const { violations, virtualMs, faults, outcomes } = outcome
     const rare = 'rare' in outcome ? outcome.rare : new Map()
     const { check, text } = violations[0] ?? {}
-    results.push({ seed, check, text, virtualMs, faults, rare, outcomes })
+    const search = 'figures' in outcome ? await searchResultOf(seed, task, outcome) : undefined
+    results.push({ seed, check, text, virtualMs, faults, rare, outcomes, search })
   }
   return results
+}
+
+/** The base build keeps the usual schedule, so that `--schedule` can compare a build with itself. */
+async function searchResultOf(
+  seed: number,
+  task: SeedsTask,
+  outcome: ProcessesOutcome,
+): Promise<SearchResult> {
+  const { conditions, excused, figures } = outcome
+  const { against, previous } = task.processes ?? {}
+  if (against === undefined) return { conditions, excused, pair: undefined }
+  const base = await runProcesses(seed, { ...task, build: against, previous })
+  return { conditions, excused, pair: { seed, tested: figures, base: base.figures } }
 }
 
 /** Resolves after all pending microtasks have run. */

@@ -15,7 +15,8 @@ import {
 } from '../terminal/arguments.js'
 import { canShowProgress, clearProgress, print, printJson, showProgress } from '../terminal/output.js'
 import { duration, table } from '../terminal/table.js'
-import { buildsOf, processesFlags, showShrunkProcesses } from './sim-processes.js'
+import { processesFlags, processesTaskOf, showShrunkProcesses } from './sim-processes.js'
+import { renderSearch, searchReportOf } from './sim-search.js'
 import { runSeed, type SeedResult, type SeedsTask } from './sim-worker.js'
 
 const options: readonly Option[] = [
@@ -41,6 +42,18 @@ const options: readonly Option[] = [
     help: 'with --processes: test the package in this folder (default: this one)',
   },
   { name: 'previous', value: 'DIR', help: 'with --processes: some processes run the package in this folder' },
+  {
+    name: 'against',
+    value: 'DIR',
+    help: 'with --processes: fail if calls do worse than with the package in this folder',
+  },
+  {
+    name: 'schedule',
+    value: 'N',
+    help: 'with --processes: run the same plans with other latencies',
+    default: '0',
+  },
+  { name: 'require-conditions', help: 'with --processes: fail if a named condition occurs in no seed' },
   { name: 'nodes', value: 'S', help: 'nodes of the cluster (default: drawn from the seed)' },
   { name: 'copies', value: 'N', help: 'replicas of each key (default: drawn from the seed)' },
   { name: 'seconds', value: 'T', help: 'virtual seconds with faults (default: drawn from the seed)' },
@@ -91,7 +104,7 @@ async function run(args: readonly string[]): Promise<number> {
     shortRuns: given['short-runs'] === true,
     keptCaches: given['kept-caches'] === true,
     ringChanges: given['ring-changes'] === true,
-    processes: await buildsOf(
+    processes: await processesTaskOf(
       given,
       options.map(({ name }) => name),
     ),
@@ -180,7 +193,7 @@ async function showAll(task: SeedsTask, jobs: number, isJson: boolean): Promise<
   const report = reportOf(all, task, performance.now() - began, jobs)
   if (isJson) printJson(report)
   else print(render(report, task))
-  return report.failures.length === 0 ? 0 : 1
+  return report.failures.length === 0 && !report.search?.problems.length ? 0 : 1
 }
 
 /** A progress bar, which is shown only on a terminal. */
@@ -233,6 +246,12 @@ function reportOf(all: readonly SeedResult[], task: SeedsTask, ms: number, jobs:
     faults,
     rare,
     outcomes,
+    search:
+      task.processes &&
+      searchReportOf(
+        all.flatMap(({ search }) => search ?? []),
+        task.processes,
+      ),
   }
 }
 
@@ -265,6 +284,7 @@ function render(report: Report, task: SeedsTask): string[] {
       [task.damage ? 'SEEDS' : task.shortRuns ? 'KEYS' : 'REQUESTS', 'COUNT'],
       Object.entries(outcomes).map(([name, count]) => [name, String(count)]),
     ),
+    ...(report.search === undefined ? [] : renderSearch(report.search)),
   ]
 }
 

@@ -1,7 +1,7 @@
 // Runs one seed of the simulation of processes: the unchanged library in a holder and several application
 // processes, which call its public API while faults strike. The processes open the cluster, work under
-// faults, and read everything once the cluster has recovered. They then work without faults, and read it
-// again.
+// faults, and read everything once the cluster has recovered. They then work without faults, read it
+// again, and close the cluster.
 //
 // To add a fault, name it in plan.ts and inject it in nemesis.ts. To add a call or a check, extend a file in
 // workloads/. If the library needs more of Node.js, add it to system/environment.ts.
@@ -11,16 +11,20 @@ import { fileURLToPath } from 'node:url'
 import { seededRandom } from '../../../base/random.js'
 import type { Millis } from '../../../base/units.js'
 import type { Violation } from '../checks.js'
+import { countCallConditions } from './call-conditions.js'
 import { checkCalls, type Fail } from './check-calls.js'
 import { Clients, type Programs } from './clients.js'
+import { type Figures, figuresOf } from './compare.js'
 import { conditionsOf } from './conditions.js'
 import { type Client, describe, History, recoveryMs } from './history.js'
-import { type KnownFault, knownFaults } from './known-faults.js'
+import { knownFaultsOf } from './known-faults.js'
+import { idleMs, watchLeftovers } from './leftovers.js'
 import { Nemesis } from './nemesis.js'
 import { perform } from './perform.js'
 import { type Operation, type Phase, type Plan, planOf, type Selection, type WorkloadName } from './plan.js'
 import { loadProgram } from './system/load-program.js'
 import { System } from './system/system.js'
+import { Violations } from './violations.js'
 import type { Workload } from './workloads/workload.js'
 import { createWorkload } from './workloads/workloads.js'
 
@@ -30,22 +34,24 @@ export interface ProcessesOptions extends Selection {
   /** The same for another release, which some of the processes run. */
   readonly previous?: string | undefined
   readonly trace?: boolean | undefined
-  /** The default is this build's list, or an empty one if another build is tested. */
-  readonly knownFaults?: readonly KnownFault[] | undefined
+  /** Another number than 0 runs the same plan with other latencies, and so in another order. */
+  readonly schedule?: number | undefined
 }
 
 export interface ProcessesOutcome {
   /** The first violation of each check. */
   readonly violations: readonly Violation<string>[]
   /** The names of the known faults that have occurred. Their violations are left out of `violations`. */
-  readonly excused: ReadonlySet<string>
+  readonly excused: readonly string[]
   /** How often each named condition has occurred. */
   readonly conditions: ReadonlyMap<string, number>
+  /** What a comparison of two builds looks at. A run that has stopped early has no figures. */
+  readonly figures: Figures
   readonly virtualMs: Millis
   readonly faults: ReadonlyMap<string, number>
   /** The number of calls by outcome. */
   readonly outcomes: Readonly<Record<string, number>>
-  /** Covers the time and the thread of every event, and the result of every call. */
+  /** Covers the time and the thread of every event, and the result of every call, up to the last audit. */
   readonly digest: string
   readonly lines: readonly string[]
 }
@@ -53,14 +59,16 @@ export interface ProcessesOutcome {
 const ownBuild = fileURLToPath(new URL('../../..', import.meta.url))
 /** Longer than any call may take. */
 const phaseMsMax: Millis = 140_000
+/** After `close()`, a process gets this long to release its last handles. */
+const exitMs: Millis = 50
+const scheduleStride = 1_000_003
 
 /** Only one run at a time can be in progress in a thread. */
 export async function runProcesses(seed: number, options: ProcessesOptions = {}): Promise<ProcessesOutcome> {
   const current = await loadProgram(options.build ?? ownBuild, 'current')
   const previous =
     options.previous === undefined ? undefined : await loadProgram(options.previous, 'previous')
-  const known = options.knownFaults ?? (options.build === undefined ? knownFaults : [])
-  const run = new Run(planOf(seed, options), { current, previous }, known, options.trace === true)
+  const run = new Run(planOf(seed, options), { current, previous }, options)
   try {
     return await run.complete()
   } finally {
@@ -75,25 +83,28 @@ class Run {
   private readonly nemesis: Nemesis
   private readonly workloads: ReadonlyMap<WorkloadName, Workload>
   private readonly lines: string[] = []
-  private readonly violations: Violation<string>[] = []
-  private readonly excused = new Set<string>()
+  private readonly violations: Violations
+  private readonly fail: Fail
   /** The number of operations that are running in live threads. */
   private running = 0
 
   constructor(
     private readonly plan: Plan,
     private readonly programs: Programs,
-    private readonly knownFaults: readonly KnownFault[],
-    isTraced: boolean,
+    options: ProcessesOptions,
   ) {
+    const { trace: isTraced = false, schedule = 0 } = options
     const note = (text: string) => {
       if (isTraced) this.lines.push(`${this.system.now.toFixed(1)} ${text.replaceAll(this.system.dir, '')}`)
     }
-    this.system = new System(plan.seed, plan.diskMs, note)
+    this.system = new System(plan.seed + schedule * scheduleStride, plan.diskMs, note)
     this.history = new History((call) => isTraced && note(describe(call)))
+    this.violations = new Violations(knownFaultsOf(options.build), this.history, plan, () => this.system.now)
+    this.fail = this.violations.fail
     const context = { plan, history: this.history, fail: this.fail }
     this.workloads = new Map(plan.workloads.map((name) => [name, createWorkload(name, context)]))
     this.clients = new Clients(this.system, plan, programs, this.history, (client) => {
+      watchLeftovers(client, this.history, this.fail)
       for (const workload of this.workloads.values()) workload.open?.(client)
     })
     this.nemesis = new Nemesis(this.system, plan, this.history, this.clients)
@@ -102,49 +113,61 @@ class Run {
     for (const [name, { settings }] of this.workloads) note(`${name} ${JSON.stringify(settings)}`)
   }
 
-  private readonly fail: Fail = (check, ...evidence) => {
-    if (this.violations.some((known) => known.check === check)) return
-    const text = evidence.map((each) => (typeof each === 'string' ? each : describe(each))).join('; ')
-    const calls = evidence.filter((each) => typeof each !== 'string')
-    const { history, plan, system } = this
-    const known = this.knownFaults.find(
-      (fault) => fault.checks.includes(check) && fault.matches({ calls, text, history, plan }),
-    )
-    if (known === undefined) {
-      this.violations.push({ check, at: Math.min(system.now, calls.at(-1)?.endedAt ?? system.now), text })
-    } else if (!this.excused.has(known.name)) {
-      this.excused.add(known.name)
-      system.note(`KNOWN ${known.name}: ${check}: ${text}`)
-    }
-  }
-
   async complete(): Promise<ProcessesOutcome> {
     const { system, history, plan, fail } = this
     const isComplete = await this.runPhases()
+    const digest = this.digest()
+    if (isComplete) await this.closeAll()
     for (const crash of system.crashes) fail('an error is uncaught', crash)
     if (system.crashes.length === 0) checkCalls(history, plan, fail)
     for (const { from, until, text } of this.clients.failedOpens)
       if (history.during(from, until).every(({ isMild }) => isMild)) fail('the cluster does not open', text)
     if (isComplete) for (const workload of this.workloads.values()) workload.check()
     const outcomes: Record<string, number> = { ok: 0, refused: 0, indeterminate: 0, open: 0 }
-    const hash = createHash('sha256').update(String(system.eventHash))
-    for (const { outcome, end, found } of history.calls) {
-      outcomes[outcome] = (outcomes[outcome] ?? 0) + 1
-      hash.update(`${outcome} ${end} ${found}`)
-    }
-    const { violations, excused, lines, nemesis } = this
-    const digest = hash.digest('hex').slice(0, 16)
+    for (const { outcome } of history.calls) outcomes[outcome] = (outcomes[outcome] ?? 0) + 1
+    const { lines, nemesis } = this
+    for (const [name, { check, text }] of this.violations.excused)
+      system.note(`KNOWN ${name} ${check}: ${text}`)
+    const [violations, excused] = [this.violations.unexplained, [...this.violations.excused.keys()]]
     system.note(`digest ${digest}`)
+    countCallConditions(history)
     const conditions = conditionsOf(history)
+    const figures = isComplete ? figuresOf(history) : new Map()
     return {
       violations,
       excused,
       conditions,
+      figures,
       lines,
       outcomes,
       digest,
       faults: nemesis.counts,
       virtualMs: system.now,
+    }
+  }
+
+  private digest(): string {
+    const hash = createHash('sha256').update(String(this.system.eventHash))
+    for (const { outcome, end, found } of this.history.calls) hash.update(`${outcome} ${end} ${found}`)
+    return hash.digest('hex').slice(0, 16)
+  }
+
+  /** Lets every process idle, close the cluster and exit, which triggers the checks of leftovers.ts. */
+  private async closeAll(): Promise<void> {
+    const { system, history } = this
+    const clients = this.clients.slots.filter((client) => client !== undefined)
+    await system.runUntil(() => false, idleMs)
+    // The first client may own the nodes to which the others are attached.
+    for (const client of clients.reverse()) {
+      client.leftAt = system.now
+      this.launch(client, async () => {
+        await history.record(client, { space: 'cluster', name: 'close', key: '' }, () =>
+          client.cluster.close(),
+        )
+        await client.thread.sleep(exitMs)
+        client.thread.exit()
+      })
+      if (!(await this.until('a call never settles', () => this.running === 0))) return
     }
   }
 

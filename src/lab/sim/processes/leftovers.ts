@@ -1,0 +1,77 @@
+// Checks what calls leave behind in an application's process: values that a queue still holds after their
+// calls have ended, and timers or handles that keep the thread alive after `close()`.
+//
+// Invariant: these checks run no event in any thread, so they do not change the schedule.
+
+import type { Millis } from '../../../base/units.js'
+import type { Fail } from './check-calls.js'
+import type { Client, History } from './history.js'
+import { type Reached, reachableObjects } from './system/heap.js'
+
+/** The time that the library gets to clean up after a call. */
+const cleanupMs: Millis = 1_000
+const pollMs: Millis = 250
+/** A thread that has been idle for this long has been checked. */
+export const idleMs: Millis = cleanupMs + pollMs
+/** A reused buffer keeps the last value that it has carried, and there may be one for each node. */
+const reusedBuffersMax = 5
+/** The class that caches decoded values, within a budget. */
+const valueCache = 'HotValues.'
+/** Every value of a workload has a field with this name, which its encoding contains near the start. */
+const marker = 'padding'
+const markerOffsetMax = 1_024
+
+/** Keeps checking a client until its thread has exited. */
+export function watchLeftovers(client: Client, history: History, fail: Fail): void {
+  const { thread } = client
+  const { system } = thread
+  const callsAfter = (time: Millis) =>
+    history.calls.filter((call) => call.client === client && call.endedAt > time)
+  let [checkedUntil, pausedMs, runsSince] = [0, 0, 0]
+  const poll = () => {
+    if (thread.isDead) return
+    system.timeline.schedule(pollMs, poll)
+    if (thread.pausedMs !== pausedMs) [pausedMs, runsSince] = [thread.pausedMs, system.now]
+    const until = system.now - cleanupMs
+    if (until < runsSince) return
+    const unchecked = callsAfter(checkedUntil)
+    const ended = unchecked.filter(({ endedAt }) => endedAt <= until)
+    const recent = unchecked.length - ended.length
+    // Beside a long fault, a thread is rarely idle. Each of its recent calls then accounts for one value.
+    if (!ended.some(({ outcome }) => recent === 0 || outcome !== 'ok')) return
+    checkedUntil = until
+    for (const [place, count] of heldValues(reachableObjects(thread, client.cluster))) {
+      if (count <= recent + reusedBuffersMax) continue
+      const text = `${thread.name} has ${recent} recent calls at ${system.now.toFixed(1)}, but ${count} values in ${place}`
+      fail('a queue holds the values of calls that have ended', text)
+    }
+  }
+  poll()
+  thread.events.once('exit', () => {
+    const kept = [...thread.handles].filter((handle) => handle.hasRef())
+    if (kept.length > 0 && callsAfter(system.now).length === 0)
+      fail('a closed cluster keeps its thread alive', `${thread.name} still has ${kept.join(', ')}`)
+  })
+}
+
+/** Returns the number of values in each place. */
+function heldValues(objects: readonly Reached[]): Map<string, number> {
+  const counts = new Map<string, number>()
+  for (const place of objects.filter(({ object }) => isValue(object)).map(placeOf))
+    if (!place.includes(valueCache)) counts.set(place, (counts.get(place) ?? 0) + 1)
+  return counts
+}
+
+function isValue(object: object): boolean {
+  if (!(object instanceof Uint8Array)) return Object.hasOwn(object, marker)
+  const { buffer, byteOffset, length } = object
+  if (!(buffer instanceof ArrayBuffer) || length === 0) return false
+  return Buffer.from(buffer, byteOffset, Math.min(length, markerOffsetMax)).includes(marker)
+}
+
+/** Each field appears once, so that all items of a linked list have the same place. */
+function placeOf(reached: Reached): string {
+  const fields: string[] = []
+  for (let at: Reached | undefined = reached; at !== undefined; at = at.parent) fields.push(at.field)
+  return [...new Set(fields.reverse())].join(' > ')
+}
