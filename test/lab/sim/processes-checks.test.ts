@@ -120,14 +120,48 @@ describe('a call', () => {
     expect(broken(calls, [fault('pause-nodes', 0, 12_000)])).toEqual(['a call waits for nodes that hang'])
   })
 
-  it('may wait beside hanging nodes for the updates of its bucket that write nothing', () => {
+  it('gains no time from hits, or from calls that pass it', () => {
+    const late = set(ann, 1, 1, 12_000)
+    const every = (create) => Array.from({ length: 100 }, (_, at) => create(at * 100, at * 100 + 150, at))
+    const hits = every((start, end) => call(ann, 'get', start, end, { key: 'other', boundMs: 2_000 }))
+    const sets = every((start, end, at) => set(ann, 2 + at, start, end, { key: `other-${at}` }))
+    const slowLoad = call(ann, 'getOrSet', 0, 9_000, { key: 'other', boundMs: 10_000 })
+    for (const others of [
+      hits,
+      sets,
+      [slowLoad],
+      [set(bob, 2, 0, 9_000, { key: 'other', timeoutMs: 9_000 })],
+    ])
+      expect(broken([late, ...others], [fault('pause-node', 0, 12_000)])).toEqual([
+        'a call exceeds its bound',
+      ])
+  })
+
+  it('may wait for later calls that have entered its next queue first', () => {
+    const put = (key, start, end) => call(ann, 'put', start, end, { space: 'b', key })
+    expect(broken([put('k', 0, 4_000), put('k', 1, 12_000), put('other', 3_000, 8_000)])).toEqual([])
+  })
+
+  it('may wait beside hanging nodes only for earlier updates of its own key that write nothing', () => {
     const faults = [fault('pause-nodes', 0, 12_000)]
-    const behind = (space) => [
-      call(ann, 'readByUpdate', 0, 6_000, { space }),
-      set(ann, 1, 1, 11_000, { space: 'b', pausedMs: 10_000 }),
+    const behind = (key, start, pausedMs) => [
+      call(ann, 'readByUpdate', start, 6_000, { space: 'b', key }),
+      set(ann, 1, 1, 11_000, { space: 'b', pausedMs }),
     ]
-    expect(broken(behind('b'), faults)).not.toContain('a call waits for nodes that hang')
-    expect(broken(behind('other'), faults)).toContain('a call waits for nodes that hang')
+    for (const [pausedMs, check] of [
+      [0, 'a call exceeds its bound'],
+      [10_000, 'a call waits for nodes that hang'],
+    ]) {
+      expect(broken(behind('k', 0, pausedMs), faults)).toEqual([])
+      expect(broken(behind('other', 0, pausedMs), faults)).toEqual([check])
+      expect(broken(behind('k', 2, pausedMs), faults)).toEqual([check])
+    }
+  })
+
+  it('gets no new timeout when the holder resumes while its nodes still hang', () => {
+    const faults = [fault('pause-holder', 0, 6_000), fault('pause-nodes', 0, 12_000)]
+    const change = set(ann, 1, 1, 11_000, { extraMs: 1_000, pausedMs: 10_000 })
+    expect(broken([change], faults)).toEqual(['a call waits for nodes that hang'])
   })
 
   it('may fail beside a severe fault, but not beside a mild one', () => {

@@ -12,6 +12,8 @@ export type Fail = (check: string, ...evidence: readonly (Call | string)[]) => v
 
 export const defaultTimeoutMs: Millis = 5_000
 const burstMsMax: Millis = 120_000
+/** An update waits for its key, then for room to read, and then for room to write. */
+const queuesMax = 3
 /** A request completes within a second of its deadline. */
 const slackMs: Millis = 1_000
 /** A busy thread needs a few more turns of its event loop to notice that the nodes hang. */
@@ -27,8 +29,9 @@ export function checkCalls(history: History, plan: Plan, fail: Fail): void {
       if (!client.thread.isDead) fail('a call never settles', call)
       continue
     }
-    if (isLate(call, history, plan, successes.get(client) ?? [])) fail('a call exceeds its bound', call)
-    else if (outlastsHang(call, history)) fail('a call waits for nodes that hang', call)
+    const own = successes.get(client) ?? []
+    if (isLate(call, history, plan, own)) fail('a call exceeds its bound', call)
+    else if (outlastsHang(call, history, own)) fail('a call waits for nodes that hang', call)
     if (error === undefined || call.mayFailWith?.includes(causeOf(error))) continue
     if (!isErrorCode(error.code ?? ''))
       fail('an error has no documented code', describe(call), `${error.stack}`)
@@ -42,16 +45,41 @@ function causeOf({ code, message, details }: NonNullable<Call['error']>): string
   return details?.['siblings'] === undefined ? (code ?? message) : 'too-many-siblings'
 }
 
-/** The default timeout leaves out the time in a queue that the nodes are draining. */
+/** The default timeout starts again whenever a queue in which the call stands has moved. */
 function isLate(call: Call, history: History, plan: Plan, successes: readonly Call[]): boolean {
   const { startedAt, endedAt, pausedMs, extraMs = 0, boundMs = call.timeoutMs ?? plan.options.timeout } = call
   const exceeds = (from: Millis, ms: Millis) =>
     endedAt - from - pausedMs - history.tierMs(call, from) > ms + extraMs + slackMs
   if (boundMs !== undefined) return exceeds(startedAt, boundMs)
   if (!exceeds(startedAt, defaultTimeoutMs)) return false
-  const progress = successes.filter((other) => other.space === call.space && other.end < call.end)
-  const drainedAt = progress.reduce((last, other) => Math.max(last, other.endedAt), startedAt)
-  return exceeds(drainedAt, defaultTimeoutMs) || exceeds(startedAt, burstMsMax)
+  return exceeds(lastMove(call, successes), defaultTimeoutMs) || exceeds(startedAt, burstMsMax)
+}
+
+/**
+ * Returns when a call that may have been ahead of this one last succeeded. In each queue, those are the calls
+ * that had started when this one left the previous queue. Calls that merely pass it are no progress.
+ */
+function lastMove(call: Call, successes: readonly Call[]): Millis {
+  const others = successes.filter((other) => other.end < call.end && mayShareQueue(call, other))
+  let movedAt = call.startedAt
+  for (let queue = 0; queue < queuesMax; queue++) {
+    const ahead = others.filter(({ startedAt }) => startedAt <= movedAt)
+    movedAt = ahead.reduce((last, { endedAt }) => Math.max(last, endedAt), movedAt)
+  }
+  return movedAt
+}
+
+/**
+ * A call with a bound of its own, such as a cache's read, holds up no other. An update that writes nothing
+ * may need no node, and then holds up only its key.
+ */
+function mayShareQueue(call: Call, other: Call): boolean {
+  if (other.space !== call.space || other.boundMs !== undefined) return false
+  return other.name !== 'readByUpdate' || isAheadInKey(call, other)
+}
+
+function isAheadInKey(call: Call, other: Call): boolean {
+  return other.space === call.space && other.key === call.key && other.start < call.start
 }
 
 function givesUpEarly({ error, timeoutMs, startedAt, endedAt }: Call): boolean {
@@ -59,30 +87,21 @@ function givesUpEarly({ error, timeoutMs, startedAt, endedAt }: Call): boolean {
 }
 
 /** If the nodes hang, calls fail in about five seconds, however busy their thread is. */
-function outlastsHang(call: Call, history: History): boolean {
+function outlastsHang(call: Call, history: History, successes: readonly Call[]): boolean {
   const limitMs = defaultTimeoutMs + (call.extraMs ?? 0) + busySlackMs
   if ((call.boundMs ?? call.timeoutMs) !== undefined || call.endedAt - call.startedAt < limitMs) return false
   const faults = history.during(call.startedAt, call.endedAt)
   if (faults.some(({ kind, client }) => kind === 'pause-client' && client === call.client)) return false
   if (faults.some(({ kind }) => /^(kill-node|kill-holder|hand-over|change-ring)$/.test(kind))) return false
-  // A holder that resumes responds to a cache's calls, even if its nodes still hang.
-  const resumed = faults.filter(({ kind, until }) => kind === 'pause-holder' && until < call.endedAt)
-  const answeredAt = call.extraMs === undefined ? 0 : Math.max(0, ...resumed.map(({ until }) => until))
+  // Only the queue of the call's own key can move without a node.
+  const movedAt = successes
+    .filter((other) => other.name === 'readByUpdate' && other.end < call.end && isAheadInKey(call, other))
+    .reduce((last, { endedAt }) => Math.max(last, endedAt), call.startedAt)
   return faults.some(({ kind, from, until }) => {
     if (kind !== 'pause-nodes' && kind !== 'pause-holder') return false
-    const end = Math.min(until, call.endedAt)
-    const start = Math.max(from, call.startedAt, kind === 'pause-nodes' ? answeredAt : 0)
-    const since = Math.max(start, lastReadingUpdate(call, end, history))
-    return end - since - history.tierMs(call, since) > limitMs
+    const since = Math.max(from, movedAt)
+    return Math.min(until, call.endedAt) - since - history.tierMs(call, since) > limitMs
   })
-}
-
-/** An update that writes nothing needs no node, so the queue of its bucket may drain while they hang. */
-function lastReadingUpdate({ client, space }: Call, until: Millis, history: History): Millis {
-  const isAhead = (other: Call) => other.client === client && other.space === space
-  return history.calls
-    .filter((other) => other.name === 'readByUpdate' && other.outcome === 'ok' && isAhead(other))
-    .reduce((last, { endedAt }) => (endedAt <= until ? Math.max(last, endedAt) : last), 0)
 }
 
 function isExcused(call: Call, history: History): boolean {
