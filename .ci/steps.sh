@@ -4,7 +4,7 @@
 # The commits of 0.8.0 and 0.7.0.
 last_releases=(6a1843b5 3b98bb12)
 
-common='workflow short journeys chaos upgrade model system long simulated seeds'
+common='workflow short journeys chaos upgrade model system long simulated seeds compare'
 # test/support/rotation.ts also knows the number of slices.
 slices=(package platforms upgrades faults checkers cores)
 # Each of these steps runs a different share of its checks in each slice.
@@ -22,7 +22,7 @@ phase_of() {
   case $1 in
     workflow | short) echo first ;;
     # These do not depend on real time, so they run at low priority, whenever the others leave a core idle.
-    simulated | seeds | planted | all-scenario-seeds) echo background ;;
+    simulated | seeds | compare | planted | all-scenario-seeds) echo background ;;
     # Eight nodes need both cores of a small machine.
     # A journey's commands have sessions of their own, so Linux would not give them priority over simulations.
     # A lesson's rebuild yields to requests, so it may not finish on a busy machine.
@@ -106,6 +106,17 @@ step_seeds() {
   check simulate "$first" 10 --short-runs
   check simulate "$first" 60 --ring-changes
   check simulate "$first" 150 --processes
+}
+
+# Runs the same seeds on this build and on the last release, and fails if calls do clearly worse now. The seeds
+# are fixed, because they must also reach every named condition. The steps that run meanwhile may be building the
+# same release, so this one has its own copy.
+step_compare() {
+  local release=$work/last-release
+  env -u RINGSPUN_RELEASES_DIR node --input-type=module -e '
+    import { buildCommit } from "./scripts/upgrades/releases.mjs"
+    buildCommit(...process.argv.slice(1))' "${last_releases[0]}" "$release" || return
+  simulate 1000001 100 --processes --against "$release" --require-conditions
 }
 
 ## The steps of every slice
