@@ -66,6 +66,11 @@ export class RowParser {
 
   constructor(private readonly layout: Layout) {}
 
+  /** Whether the input so far ends inside a quoted cell. */
+  get isInCell(): boolean {
+    return this.quoted !== undefined
+  }
+
   /** Returns the rows that this chunk completes. Blank rows are omitted. */
   push(chunk: Buffer): CsvRow[] {
     const text = this.heldBack + chunk.toString('latin1')

@@ -5,12 +5,15 @@
 
 import { describe } from '../client/arguments/keys.js'
 import { BackslashCheck } from './backslashes.js'
+import { QuotingTrial } from './quoting-trial.js'
 import { type CsvRow, RowParser } from './rows.js'
 import { mayBeUnquoted, misfitOf, repeatsHeader, type Table, type TableRules } from './table.js'
 
 export class TableReader {
   private readonly option: TableRules['option']
   private readonly backslashes: BackslashCheck
+  /** Undefined if the quoting is known. */
+  private readonly unquoted: QuotingTrial | undefined
   private repeatedHeaders = 0
   /** The first accepted row whose quotes might have been data. */
   private doubtfulLine: number | undefined
@@ -21,6 +24,7 @@ export class TableReader {
   ) {
     this.option = option
     this.backslashes = new BackslashCheck(table, option)
+    this.unquoted = table.quotes === undefined ? new QuotingTrial(table, 'none') : undefined
   }
 
   /** Yields the data rows of each chunk. A row that does not fit the table has an `error`. */
@@ -42,8 +46,10 @@ export class TableReader {
     const notes = [`Read as CSV: ${[...layout, ...choices].join(', ')}`]
     if (titles > 0) notes.push(`Title rows skipped above the ${header ? 'header' : 'table'}: ${titles}`)
     if (this.repeatedHeaders > 0) notes.push(`Repeated headers skipped: ${this.repeatedHeaders}`)
-    if (this.doubtfulLine !== undefined)
-      notes.push(`Quotes were taken to enclose a cell, as on line ${this.doubtfulLine}. ${this.quotesAdvice}`)
+    if (this.doubtfulLine !== undefined) {
+      const advice = this.unquoted?.fitsAcceptedRows ? `. ${this.quotesAdvice}` : ''
+      notes.push(`Quotes were taken to enclose a cell, as on line ${this.doubtfulLine}${advice}`)
+    }
     return [...notes, ...this.backslashes.notes]
   }
 
@@ -76,11 +82,17 @@ export class TableReader {
     const { table } = this
     const isUncertain = mayBeUnquoted(table)
     const misfit = misfitOf(row, table)
-    if (misfit !== undefined) return isUncertain ? `${misfit}. ${this.quotesAdvice}` : misfit
-    const joined = joinedLines(row, table)
-    if (isUncertain && joined > 0) {
+    const joined = misfit === undefined ? joinedLines(row, table) : 0
+    const isAccepted = misfit === undefined && !(isUncertain && joined > 0)
+    this.unquoted?.read(row, isAccepted)
+    const mayBeData = isUncertain && this.unquoted?.mayFitLastRow
+    if (misfit !== undefined) return mayBeData ? `${misfit}. ${this.quotesAdvice}` : misfit
+    if (!isAccepted) {
       const reason = `lines ${row.line} to ${row.line + joined} are either separate rows or one row with a quoted cell`
-      return `${reason}. ${this.quotesAdvice}, and otherwise ${this.option('quotes', 'double')}`
+      const double = this.option('quotes', 'double')
+      return mayBeData
+        ? `${reason}. ${this.quotesAdvice}, and otherwise ${double}`
+        : `${reason}. If they are one row, add ${double}`
     }
     if (isUncertain || joined > 0) this.doubtfulLine ??= row.line
     return undefined

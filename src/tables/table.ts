@@ -71,7 +71,7 @@ const fitMin = 0.5
 export function detectTable(sample: Sample, options: LayoutOptions, rules: TableRules): Table | undefined {
   const candidates = candidatesOf(sample, options, rules)
   if (candidates.length === 0) return undefined
-  const chosen = choose(candidates, rules)
+  const chosen = choose(candidates, sample, rules)
   // If a space follows every separator in the header, it belongs to the separators.
   const isPadded = chosen.names.length > 1 && chosen.header?.cells.slice(1).every((cell) => cell[0] === ' ')
   return isPadded ? { ...chosen, keepsBlanks: false } : chosen
@@ -231,7 +231,7 @@ function fitOf(table: Table): number {
   return data.length === 0 ? 1 : data.filter((row) => misfitOf(row, table) === undefined).length / data.length
 }
 
-function choose(all: readonly Table[], rules: TableRules): Table {
+function choose(all: readonly Table[], sample: Sample, rules: TableRules): Table {
   const withHeader = all.filter(({ header }) => header !== undefined)
   const rated = (withHeader.length > 0 ? withHeader : all)
     .map((table) => ({ table, fit: fitOf(table), rank: rules.rankOf?.(table) ?? 0 }))
@@ -248,8 +248,18 @@ function choose(all: readonly Table[], rules: TableRules): Table {
     fit === 0
       ? `no separator splits the rows into ${best.names.length} columns: check ${rules.option('columns')}`
       : `both ${both} fit as the separator: choose one with ${rules.option('separator')}`
-  const advice = best.data.some((row) => mayBeEscaped(row, best)) ? `. ${backslashAdvice(rules.option)}` : ''
+  const advice = all.some((table) => fitsWithEscapes(table, sample))
+    ? `. ${backslashAdvice(rules.option)}`
+    : ''
   throw rules.fault(best.header?.line ?? best.data[0]?.line, reason + advice)
+}
+
+/** Whether the sample may have backslash escapes, and all of its rows fit if they are decoded. */
+function fitsWithEscapes(table: Table, sample: Sample): boolean {
+  if (!table.data.some((row) => mayBeEscaped(row, table))) return false
+  return sampleRows(sample, { ...table, quotes: 'backslash' }).every(
+    (row) => row.line < table.firstLine || repeatsHeader(row, table) || misfitOf(row, table) === undefined,
+  )
 }
 
 /** Whether a backslash may escape a quote in this row. Only the user can tell, so it is never assumed. */

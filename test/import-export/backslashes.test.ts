@@ -32,7 +32,22 @@ it('a file with backslash escapes is read exactly with the option, and never sil
       const { said } = await imported(file)
       expect(said.includes('--quotes backslash')).toBe(body.flat().join().includes('"'))
     }),
-    { seed: 14, numRuns: runs(2_000), examples: [[[['\t\n', '"\t']], '\t', false]] },
+    {
+      seed: 14,
+      numRuns: runs(2_000),
+      examples: [
+        [[['\t\n', '"\t']], '\t', false],
+        [
+          [
+            ['\n"', ''],
+            ['', '\n'],
+            [',\\', ''],
+          ],
+          ',',
+          false,
+        ],
+      ],
+    },
   )
 })
 
@@ -72,6 +87,32 @@ it.each([
     expect(said).not.toMatch(/backslash/i)
   },
 )
+
+it.each([
+  ['an earlier row', 'key\tvalue\n1\t"C:\\a.exe" /S\n2\tb.exe /DIR=\\"D:\\"\n'],
+  ['the row itself', 'key\tvalue\n1\t"C:\\a.exe" /S\n2\tb.exe /DIR="D:\\Tools\\"\n'],
+  ['a later row', 'key,value\n1,27\\" monitor\n2,"24"" monitor"\n'],
+  ['a row with too many cells', 'key,value\n1,a\n2,"C:\\Reports\\",b\n'],
+  ['a malformed row', 'key,value\n1,a\n2,"a"b\\"\n'],
+])('--quotes backslash is not advised if it would refuse %s', async (_, file) => {
+  expect((await imported(file)).said).not.toContain('--quotes backslash')
+  expect((await imported(file, { quotes: 'backslash' })).said).toMatch(/^line \d/)
+})
+
+it('a row that neither reading accepts does not hide the warning about escapes', async () => {
+  const { said } = await imported('key,value\n1,27\\" monitor\n2\n3,a\n')
+  expect(said).toMatch(/^Warning: .* --quotes backslash$/m)
+})
+
+it.each([
+  ['1\t"a"\n2\t"b"\n', true],
+  ['1\t"a"\n2\t"b\tc"\n', false],
+  ['1\t"a\tb"\n2\t"c" d\n', false],
+])('for the rows %j, whether --quotes none is advised is %s', async (rows, isAdvised) => {
+  const file = `key\tvalue\n${rows}`
+  expect((await imported(file)).said.includes('--quotes none')).toBe(isAdvised)
+  expect(/^line \d/.test((await imported(file, { quotes: 'none' })).said)).toBe(!isAdvised)
+})
 
 it('with the option, other escapes stay and are reported, and a quote without a backslash is refused', async () => {
   const { found, said } = await imported('key,value\n1,a\\nb\n2,27" monitor\n3,"a""b"', {
