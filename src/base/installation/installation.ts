@@ -4,6 +4,7 @@
 // Invariant: a process never loads a program of another build.
 
 import { existsSync, mkdirSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { dirname, join, relative } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { nodeRest, programList } from '../../program.js'
@@ -28,6 +29,18 @@ const { dist, programs } = readInstallation()
 /** They are much larger than the programs, so only `keepPrograms` reads them. */
 let dependencies: PackageFile[] | undefined
 let renewal: NodeJS.Timeout | undefined
+
+if (dist === undefined) resolvePackagesFrom(findBundlePackages)
+
+/**
+ * A bundle can use a directory if the native packages are installed next to it. Otherwise, a package that
+ * fails to load is only a symptom, and this function throws `bundled`.
+ */
+function findBundlePackages(): URL {
+  const isInstalled = (name: string) => attempt(() => createRequire(nodeRest()).resolve(name)) !== undefined
+  if (['fs-native-extensions', 'koffi'].some(isInstalled)) return nodeRest()
+  throw new RingspunError('bundled', 'ringspun has been bundled, and cannot find its native packages')
+}
 
 /** The folder from which this thread has loaded ringspun. */
 export const installedAt: string | undefined = dist

@@ -9,7 +9,7 @@ export function resolvePackagesFrom(find: () => URL): void {
   origin = find
 }
 
-/** Returns the `require` for dependencies. Throws `package-changed` if they are gone. */
+/** Returns the `require` for dependencies. Throws `package-changed` or `bundled` if they are missing. */
 export function packageLoader(): NodeJS.Require {
   return createRequire(origin())
 }
