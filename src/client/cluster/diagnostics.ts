@@ -32,7 +32,7 @@ export function traced<S extends Observed, R extends Promise<unknown>, A, B, C>(
 ): R {
   if (!calls.hasSubscribers || isCacheBucket(self.name))
     return method.call(self, first as A, second as B, third as C)
-  const call = { operation, [owner]: self.name, ...keysIn(first) }
+  const call = { operation, [owner]: self.name, ...keysIn(operation, first) }
   return publish(call, method.bind(self, first as A, second as B, third as C))
 }
 
@@ -55,9 +55,16 @@ function withEntries(traced: Promise<unknown>, result: unknown): Promise<unknown
   return Object.defineProperty(traced, Symbol.asyncIterator, { value })
 }
 
-function keysIn(argument: unknown): object {
-  if (typeof argument === 'string' || isBytes(argument)) return { key: argument }
-  return Array.isArray(argument) ? { keys: argument } : {}
+const isKey = (argument: unknown): boolean => typeof argument === 'string' || isBytes(argument)
+
+/** Subscribers export keys, so a value must never pass for one, not even in a call that will be refused. */
+function keysIn(operation: string, argument: unknown): object {
+  if (!Array.isArray(argument)) return isKey(argument) ? { key: argument } : {}
+  const keys =
+    operation === 'putMany'
+      ? argument.map((entry) => (Array.isArray(entry) ? entry[0] : undefined))
+      : argument
+  return { keys: keys.filter(isKey) }
 }
 
 const loads = channel('ringspun:cache:load')
