@@ -155,6 +155,7 @@ function replicaChartOf(ring: Ring, nodes: readonly NodeStatus[], usage: Usage):
   return {
     about: `The nodes keep ${describeReplicas(usage)}. ${reachability(usage, away.size, fewest)}`,
     wanted,
+    isMixed: [...usage.replicas.values()].some((n) => Math.min(n, ring.nodes.length) > wanted),
     fewest,
     nodes: nodes.map(({ node, partitions }) => ({
       node,

@@ -159,8 +159,7 @@ function cacheTable(
         'mean load time': loads === 0 ? '–' : duration(fieldOf(cache, 'loadMs') / loads),
         'failed loads': count(fieldOf(cache, 'loadFailures')),
         'timed out': count(fieldOf(cache, 'loadTimeouts')),
-        // With a budget, the figure is the one that `cache.stats()` reports.
-        entries: cache.memory === undefined ? keysCell(stored) : count(cache.memory.objects),
+        entries: keysCell(stored),
         ...memoryCells(cache.memory, sizes),
       },
     }

@@ -61,6 +61,8 @@ export interface ReplicaChart {
   readonly about: string
   /** The smallest n of any bucket, or 1 if there are only caches. */
   readonly wanted: number
+  /** True if some buckets have more replicas than `wanted`. */
+  readonly isMixed: boolean
   /** How many of those replicas are reachable for the worst-affected key. */
   readonly fewest: number
   /** Each node's share of all replicas. */

@@ -44,6 +44,15 @@ test('a key counts once, whatever its replicas, and not after a delete or a clea
   })
 })
 
+test('the entries of a cache with a budget leave out those that have expired', async () => {
+  const cluster = await openSmall({ ...options, nodes: 1 })
+  const rows = rowsOf(cluster)
+  const pages = cluster.cache('pages', { ttl: 1, memory: MiB })
+  for (let at = 0; at < 20; at++) await pages.set(`brief ${at}`, at)
+  for (let at = 0; at < 3; at++) await pages.set(`lasting ${at}`, at, { ttl: 600_000 })
+  await expect.poll(() => rows().pages.entries).toBe('3')
+})
+
 test('the shared memory and evictions leave out the caches that have a budget', async () => {
   const cluster = await openSmall({ ...options, nodes: 1, memory: 4 * MiB })
   const rows = rowsOf(cluster)

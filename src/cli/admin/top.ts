@@ -5,15 +5,23 @@
 
 import { setTimeout as pause } from 'node:timers/promises'
 import { RingspunError } from '../../base/errors.js'
+import { printable } from '../../base/printable.js'
 import type { Sample } from '../../monitor/source.js'
 import { Pipe } from '../../redis-client/pipe.js'
 import { ReplyError } from '../../redis-client/reply-reader.js'
 import { parseReport, unexpectedReply } from '../connect/reply-shapes.js'
 import { errorOf, type Server, sendCommand, serverOf, serverOptions } from '../connect/send-command.js'
 import { optionLines, readArguments } from '../terminal/arguments.js'
-import { drawFullScreen, enterFullScreen, leaveFullScreen, print, printJson } from '../terminal/output.js'
+import { fitTable, foldText } from '../terminal/fit.js'
+import {
+  drawFullScreen,
+  enterFullScreen,
+  leaveFullScreen,
+  print,
+  printJson,
+  screenWidth,
+} from '../terminal/output.js'
 import { onStopSignal } from '../terminal/signals.js'
-import { table } from '../terminal/table.js'
 
 const help = `Usage: ringspun top [OPTIONS]
 
@@ -31,6 +39,22 @@ type Metrics = Sample & { readonly title: string }
 const sampleMs = 1_000
 /** The key codes of q, Ctrl+C and Escape. */
 const exitKeys = [0x71, 0x03, 0x1b]
+/** The columns that a narrow terminal leaves out, in this order. */
+const optionalColumns = [
+  'background work',
+  'gets with siblings',
+  'timed out',
+  'mean load time',
+  'loads per second',
+  'failed loads',
+  'keys found',
+  'replicas',
+  'objects in memory',
+  'replica writes per second',
+  'writes per second',
+  'gets per second',
+  'calls per second',
+]
 
 async function showTop(args: readonly string[]): Promise<number> {
   const given = readArguments(args, serverOptions)
@@ -79,9 +103,10 @@ async function follow(pipe: Pipe, server: Server): Promise<void> {
   try {
     while (!ended.signal.aborted) {
       // An error does not end the loop, because the connection is reopened if the application restarts.
-      const lines = await read(pipe).then(linesOf, (error: Error) => [
-        `${server.dir ?? server.host}: ${error.message}`,
-      ])
+      const lines = await read(pipe).then(
+        (metrics) => linesOf(metrics, screenWidth()),
+        (error: Error) => foldText(`${server.dir ?? server.host}: ${error.message}`, screenWidth()),
+      )
       drawFullScreen(lines)
       await pause(sampleMs, undefined, { signal: ended.signal }).catch(() => {})
     }
@@ -91,16 +116,19 @@ async function follow(pipe: Pipe, server: Server): Promise<void> {
   }
 }
 
-function linesOf({ title, notices, tiles, tables }: Metrics): string[] {
+function linesOf({ title, notices, tiles, tables }: Metrics, width = Number.POSITIVE_INFINITY): string[] {
   const metrics = tiles.map(({ label, value }) => `${label}: ${value}`)
-  const blocks = tables.flatMap(({ columns, rows }) => [
-    '',
-    ...table(
-      columns,
-      rows.map(({ cells }) => cells),
-    ),
-  ])
-  return [title, ...notices.map((text) => `! ${text}`), '', ...metrics, ...blocks]
+  const fold = (text: string) => foldText(printable(text), width)
+  const fitted = tables.map(({ columns, rows }) => {
+    const cells = rows.map((row) => row.cells.map(printable))
+    return fitTable(columns, cells, width, optionalColumns)
+  })
+  const isNarrow = fitted.some(({ hidden }) => hidden.length > 0)
+  return [
+    ...[title, ...notices.map((text) => `! ${text}`), '', ...metrics].flatMap(fold),
+    ...fitted.flatMap(({ lines }) => ['', ...lines]),
+    ...(isNarrow ? fold('Widen the terminal to see more columns.') : []),
+  ]
 }
 
 export const top = { run: showTop, help }

@@ -49,9 +49,16 @@ export function leaveFullScreen(): void {
   process.stdout.write('\x1b[?25h\x1b[?1049l')
 }
 
+/** A terminal that does not know its size reports 0 columns. */
+export function screenWidth(): number {
+  return process.stdout.columns || 80
+}
+
 /** Redraws the alternate screen with as much of the lines as fits. */
 export function drawFullScreen(lines: readonly string[]): void {
-  const { columns = 80, rows = 24 } = process.stdout
-  const shown = lines.slice(0, rows - 1).map((line) => `${printable(line).slice(0, columns)}\x1b[K\n`)
+  // Each line is cleared before it is written, because clearing after a full line erases its last character.
+  const shown = lines
+    .slice(0, (process.stdout.rows || 24) - 1)
+    .map((line) => `\x1b[K${printable(line).slice(0, screenWidth())}\n`)
   process.stdout.write(`\x1b[H${shown.join('')}\x1b[J`)
 }

@@ -27,7 +27,7 @@ export function drawReplicaChart(replicas: ReplicaChart): void {
   const state = JSON.stringify(replicas)
   if (state === drawn) return
   drawn = state
-  const { about, wanted, fewest, nodes } = replicas
+  const { about, wanted, isMixed, fewest, nodes } = replicas
   let from = 0
   const arcs = nodes.map(({ node, share, isAway }) => {
     const created = arc(from, from + share - (nodes.length > 1 ? gap : 0))
@@ -37,7 +37,8 @@ export function drawReplicaChart(replicas: ReplicaChart): void {
     return created
   })
   const text = svg('text')
-  text.textContent = `${fewest} of ${wanted}`
+  // No single count describes buckets with different numbers of replicas.
+  text.textContent = isMixed && !nodes.some(({ isAway }) => isAway) ? 'all' : `${fewest} of ${wanted}`
   if (fewest < wanted) text.classList.add('alarm')
   const place = byId('copies')
   place.replaceChildren(...arcs, text)
