@@ -134,6 +134,6 @@ test('the report warns if the generator is the bottleneck', async () => {
   const report = await runLoad({ target: 'empty:', requests: 500 })
   expect(report.generator.isBottleneck).toBe(true)
   // Steal time depends on the machine that runs the test.
-  const warnings = report.warnings.filter((warning) => !warning.includes('hypervisor'))
+  const warnings = report.warnings.filter((warning) => !/hypervisor|other programs/.test(warning))
   expect(warnings).toEqual([expect.stringMatching(/the generator limited the result.*--threads/)])
 })
