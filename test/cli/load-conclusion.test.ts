@@ -12,7 +12,7 @@ import { judgeRun } from '../../dist/lab/load/verdict.js'
 const measured = newMeasured()
 
 /** `seconds` has the service times of each second, by outcome or type. Every operation is `late` ms late. */
-function reportOf(target: string, seconds: Record<string, number>[], late?: number) {
+function reportOf(target: string, seconds: Record<string, number>[], late?: number, originMs = 0) {
   const totals = new Totals(1, () => {})
   totals.begin({ untilMs: 1_000 * seconds.length })
   const record = (group: string, name: string, ms: number) => {
@@ -27,6 +27,7 @@ function reportOf(target: string, seconds: Record<string, number>[], late?: numb
       record('serviceTimes', isLookup ? 'fill' : name, ms)
       if (isLookup) record('lookups', name, ms + (late ?? 0))
       if (isLookup) record('lookupServiceTimes', name, ms)
+      if (name === 'miss') record('lookupServiceTimes', 'missWithoutOrigin', ms - originMs)
     }
     totals.add(second, 1_000, measured)
   }
@@ -78,12 +79,23 @@ test("a comparison ends with the ratios of the service times, which the generato
   const last = lines.slice(lines.lastIndexOf('') + 1)
   expect(last.join(' ')).toBe(
     'A (cache:) against B (redis:): by median service time, hits are 12 times as fast on A (10.2 µs against 122 µs), ' +
-      'misses are 1.02 times as fast on B (20.0 ms against 20.4 ms), and writes are 2.0 times as fast on B (200 µs against 400 µs). ' +
+      "misses are 1.02 times as fast on B (20.0 ms against 20.4 ms, without the origin's wait), and writes are 2.0 times as fast on B (200 µs against 400 µs). " +
       'The differences in hits and writes exceed the noise; the difference in misses is within the noise.',
   )
   for (const line of last) expect(line.length).toBeLessThanOrEqual(100)
   expect(conclusionsOf([cache])).toEqual([])
   expect(conclusionsOf([cache, redis, cache]).map(({ runs }) => runs.join())).toEqual(['0,1', '0,2'])
+})
+
+test("misses are compared without the origin's wait, which may vary by more than they take", () => {
+  const fast = reportOf('a', steady({ miss: 2.05 }), undefined, 2)
+  const slow = reportOf('b', steady({ miss: 1.1 }), undefined, 1)
+  expect(textOf(fast, slow)).toMatch(/misses are 2.0 times as fast on A \(50.0 µs against 100 µs.* exceeds/)
+  const lines = render([{ ...fast, originLoads: 5 }]).map(cellsOf)
+  expect(lines).toContain('miss|5|2.05|2.05|2.05|2.05')
+  expect(lines).toContain('miss without origin|5|-|-|0.0500|0.0500')
+  const older = { ...slow, outcomes: { ...slow.outcomes, miss: { serviceTime: { p50: 1.1 } } } }
+  expect(textOf(fast, older)).not.toContain('misses are')
 })
 
 test.each([

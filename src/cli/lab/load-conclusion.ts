@@ -79,7 +79,8 @@ function describe(difference: Difference, pair: Pair): string {
   const factor = factorOf(Math.max(ratio, 1 / ratio))
   const relation =
     factor === '1.00' ? `equally ${quality}` : `${factor} times as ${quality} on ${pair[named].letter}`
-  return `${names[metric]} ${verb} ${relation} (${figures})`
+  const hasOrigin = metric === 'miss' && pair.some(({ originLoads }) => originLoads !== undefined)
+  return `${names[metric]} ${verb} ${relation} (${figures}${hasOrigin ? ", without the origin's wait" : ''})`
 }
 
 function factorOf(factor: number): string {

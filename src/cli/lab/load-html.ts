@@ -10,12 +10,12 @@ import { escaped, htmlPage, htmlTable, picture } from '../../monitor/charts/html
 import { UsageError } from '../terminal/arguments.js'
 import { conclusionsOf } from './load-conclusion.js'
 import { letterOf } from './load-labels.js'
+import { phaseAnswers, phaseTable } from './load-phases.js'
 import { eventsOf, plotsOf } from './load-plots.js'
-import { percent, perSecond, preciseMilliseconds } from './load-progress.js'
+import { latencyCell, percent, perSecond, preciseMilliseconds } from './load-progress.js'
 import {
   comparableLatencies,
   failedOrUnsent,
-  latencyCell,
   notesOf,
   operationTable,
   payloadTable,
@@ -36,6 +36,7 @@ export function renderHtml(reports: readonly LoadReport[], origin: string): stri
   const content = [
     `<p class="quiet">${text(origin)}</p>`,
     ...conclusionsOf(reports).map((conclusion) => `<p>${text(conclusion.text)}</p>`),
+    ...phases(reports),
     ...reports.map((report, run) => {
       const lines = [`<strong>${nameOf(report, run)}</strong>`, ...verdictLines(report).map(text)]
       return `<p class="verdict${report.verdict === 'passed' ? '' : ' not'}">${lines.join('<br>')}</p>`
@@ -51,6 +52,16 @@ export function renderHtml(reports: readonly LoadReport[], origin: string): stri
   return htmlPage('Load report', content.join('\n'))
 }
 
+function phases(reports: readonly LoadReport[]): string[] {
+  const { titles, rows, notes } = phaseTable(reports)
+  if (rows.length === 0) return []
+  return [
+    ...phaseAnswers(reports).map((answer) => `<p>${text(answer)}</p>`),
+    htmlTable(titles, rows),
+    ...notes.map((note) => `<p class="quiet">${text(note)}</p>`),
+  ]
+}
+
 type Metric = readonly [
   name: string,
   of: (report: LoadReport) => number | undefined,
@@ -62,7 +73,7 @@ const outcomeNames: Readonly<Record<Outcome, string>> = { hit: 'Hits', miss: 'Mi
 function outcomeMetrics(field: keyof OutcomeTimes, name: string): Metric[] {
   return outcomes.map((outcome) => [
     `${outcomeNames[outcome]}: p50 ${name} (ms)`,
-    (report) => report.outcomes?.[outcome][field].p50 || undefined,
+    (report) => report.outcomes?.[outcome][field]?.p50 || undefined,
     preciseMilliseconds,
   ])
 }
@@ -70,6 +81,7 @@ function outcomeMetrics(field: keyof OutcomeTimes, name: string): Metric[] {
 const metrics: readonly Metric[] = [
   ['Highest rate within the SLA', ({ search }) => search?.rate, perSecond],
   ...outcomeMetrics('serviceTime', 'service time'),
+  ...outcomeMetrics('withoutOrigin', "service time without the origin's wait"),
   ...outcomeMetrics('latency', 'latency'),
   ['Operations per second', (report) => report.perSecond, perSecond],
   ['p50 service time (ms)', ({ serviceTimes }) => serviceTimes?.all.p50 || undefined, preciseMilliseconds],

@@ -1,28 +1,53 @@
 // The plots of a load report. With several runs, each run has a letter and its own colour.
 
 import type { Latencies } from '../../lab/load/measured.js'
-import type { LoadReport, Row } from '../../lab/load/report.js'
+import type { EventReport, LoadReport, Row } from '../../lab/load/report.js'
 import type { Axis, Mark, Point, Series, SeriesPlot } from '../../monitor/charts/plot.js'
 import { letterOf } from './load-labels.js'
+import { actionOf } from './load-phases.js'
 
 /** A longer run is drawn with the worst second of each group of seconds, so that no stall disappears. */
 const pointsMax = 600
 const latencyAxis: Axis = { title: 'latency (ms)', scale: 'log' }
 const percentileNames = { p50: 'p50', p99: 'p99', p999: 'p99.9' } as const
 
-/** Returns the distinct events of all runs in time order. The plots label each with its position, from 1. */
-export function eventsOf(
-  reports: readonly LoadReport[],
-): { readonly second: number; readonly text: string }[] {
-  const events = reports.flatMap((report, run) =>
-    report.events.map(({ second, text }) => ({
-      second,
-      text: reports.length === 1 ? text : `${letterOf(run)}: ${text}`,
-    })),
+/** The labels of two marks would overlap if they were closer than this share of the run. */
+const markGapMin = 0.02
+
+interface Moment {
+  readonly second: number
+  readonly text: string
+}
+
+/** Returns the events and recoveries of all runs in time order. The plots number them from 1. */
+export function eventsOf(reports: readonly LoadReport[]): Moment[] {
+  const all = reports.flatMap((report, run) =>
+    report.events
+      .flatMap((event) => [event, ...returnsOf(event).filter(({ second }) => second <= report.seconds)])
+      .map(({ second, text }) => ({
+        second,
+        text: reports.length === 1 ? text : `${letterOf(run)}: ${text}`,
+      })),
   )
-  const seconds = [...new Set(events.map(({ second }) => second))].sort((a, b) => a - b)
-  const textAt = (at: number) => events.flatMap(({ second, text }) => (second === at ? text : [])).join(', ')
-  return seconds.map((second) => ({ second, text: textAt(second) }))
+  const gap = markGapMin * Math.max(...reports.map(({ seconds }) => seconds))
+  const merged: Moment[] = []
+  for (const moment of all.sort((a, b) => a.second - b.second)) {
+    const last = merged.at(-1)
+    if (last === undefined || moment.second - last.second > gap) merged.push(moment)
+    else merged[merged.length - 1] = { ...last, text: `${last.text}, ${moment.text}` }
+  }
+  return merged
+}
+
+/** The end of an isolation needs no mark here, because it is an event of its own. */
+function returnsOf({ text, type, restartSecond, recoveredSecond }: EventReport): Moment[] {
+  const at = (second: number | undefined, what: string): Moment[] =>
+    second === undefined ? [] : [{ second, text: `${Number(second.toFixed(1))}s ${what}` }]
+  if (type === 'isolate') return []
+  return [
+    ...at(restartSecond, 'the killed node restarts'),
+    ...at(recoveredSecond, `recovered from "${actionOf(text)}"`),
+  ]
 }
 
 export function plotsOf(reports: readonly LoadReport[]): SeriesPlot[] {

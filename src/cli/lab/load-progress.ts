@@ -19,6 +19,11 @@ export function preciseMilliseconds(ms: number): string {
   return ms >= 0.1 ? milliseconds(ms) : ms.toFixed(ms >= 0.01 ? 4 : 5)
 }
 
+/** Formats a latency in which failures may count as infinitely slow. */
+export function latencyCell(ms: number): string {
+  return Number.isFinite(ms) ? milliseconds(ms) : '∞'
+}
+
 export function perSecond(rate: number): string {
   return Math.round(rate).toLocaleString('en-US')
 }

@@ -1,14 +1,16 @@
 // Formats the output of `ringspun load`: the progress display, tables and notes, the verdict, the
-// conclusion of a comparison, and a CSV file with one row per second.
+// conclusion of a comparison, the phases of a run with events, and a CSV file with one row per second.
 
 import { formatArrivals } from '../../lab/load/arrivals.js'
 import { persistenceTexts } from '../../lab/load/comparison.js'
 import type { Latencies } from '../../lab/load/measured.js'
 import type { Check, EventReport, LoadReport, ServerReport, Step, Verdict } from '../../lab/load/report.js'
+import { foldText } from '../terminal/fit.js'
 import { bytes, table } from '../terminal/table.js'
 import { conclusionsOf } from './load-conclusion.js'
 import { labelsOf, letterOf } from './load-labels.js'
-import { milliseconds, percent, perSecond, preciseMilliseconds } from './load-progress.js'
+import { actionOf, phaseAnswers, phaseTable } from './load-phases.js'
+import { latencyCell, milliseconds, percent, perSecond, preciseMilliseconds } from './load-progress.js'
 
 const lineWidth = 100
 const separator = ' · '
@@ -39,8 +41,28 @@ export function render(reports: readonly LoadReport[]): string[] {
   const top = isAlone
     ? table(operationTitles, operationTable(reports[0] as LoadReport).rows)
     : compare(reports)
-  const conclusions = conclusionsOf(reports).flatMap(({ text }) => ['', ...foldText(text)])
-  return [...top, ...serviceTimeLines(reports), ...compareCaches(reports), ...sections, ...conclusions]
+  const conclusions = conclusionsOf(reports).flatMap(({ text }) => ['', ...foldText(text, lineWidth)])
+  return [
+    ...top,
+    ...serviceTimeLines(reports),
+    ...compareCaches(reports),
+    ...sections,
+    ...conclusions,
+    ...phaseLines(reports),
+  ]
+}
+
+/** A run with events ends with its phases, because they answer the question that it was started for. */
+function phaseLines(reports: readonly LoadReport[]): string[] {
+  const { titles, rows, notes } = phaseTable(reports)
+  if (rows.length === 0) return []
+  return [
+    '',
+    ...table(titles, rows),
+    ...notes,
+    '',
+    ...phaseAnswers(reports).flatMap((answer) => foldText(answer, lineWidth)),
+  ]
 }
 
 function serviceTimeLines(reports: readonly LoadReport[]): string[] {
@@ -58,7 +80,8 @@ function serviceTimeLines(reports: readonly LoadReport[]): string[] {
  * operation type. In a closed loop, the two hardly differ. Only the main table has a row `all`, for scripts
  * to find.
  */
-export function serviceTimeTable({ outcomes, latencies, serviceTimes, arrivals }: LoadReport): Table {
+export function serviceTimeTable(report: LoadReport): Table {
+  const { outcomes, latencies, serviceTimes, arrivals, originLoads } = report
   const types = Object.keys((arrivals && serviceTimes) ?? {})
   const byType = types
     .filter((type) => type !== 'all')
@@ -70,6 +93,15 @@ export function serviceTimeTable({ outcomes, latencies, serviceTimes, arrivals }
       return [[name, perSecond(latency.count), ...times.map(preciseMilliseconds)]]
     },
   )
+  const own = originLoads ? outcomes?.miss.withoutOrigin : undefined
+  if (own?.count)
+    rows.push([
+      'miss without origin',
+      perSecond(own.count),
+      '-',
+      '-',
+      ...[own.p50, own.p99].map(preciseMilliseconds),
+    ])
   const times = ['LATENCY P50', 'LATENCY P99', 'SERVICE P50', 'SERVICE P99']
   return { titles: [outcomes === undefined ? 'OPERATION' : 'OUTCOME', 'COUNT', ...times], rows }
 }
@@ -126,21 +158,10 @@ export function failedOrUnsent(report: LoadReport, type: string): number {
   )
 }
 
-export function latencyCell(ms: number): string {
-  return Number.isFinite(ms) ? milliseconds(ms) : '∞'
-}
-
 /** Breaks a long list of settings between two of its items. */
 function foldList(line: string): string[] {
   const at = line.length <= lineWidth ? -1 : line.lastIndexOf(separator, lineWidth)
   return at < 0 ? [line] : [line.slice(0, at), ...foldList(`  ${line.slice(at + separator.length)}`)]
-}
-
-/** Breaks a paragraph between words, but keeps a number with the word that follows it. */
-function foldText(text: string): string[] {
-  const spaces = [...text.slice(0, lineWidth + 1).matchAll(/(?<!\d) /g)]
-  const at = text.length <= lineWidth ? undefined : spaces.at(-1)?.index
-  return at === undefined ? [text] : [text.slice(0, at), ...foldText(text.slice(at + 1))]
 }
 
 /** Moves the remedy of a long warning to its own line. A problem stays on one line, for scripts to find. */
@@ -327,7 +348,7 @@ export function notesOf(report: LoadReport): string[] {
     )
   }
   for (const event of events) {
-    const action = event.text.replace(/^\s*\S+\s+/, '')
+    const action = actionOf(event.text)
     lines.push(`at ${event.second} s: ${action}: ${event.error ?? outcomeOf(event, report.seconds)}`)
   }
   for (const { text, holds, ms } of sla) {

@@ -126,8 +126,10 @@ and writes, and ends with the ratios and whether they exceed the noise:
   ringspun load --target cache: --target redis://127.0.0.1:6379 \\
     --workload cache:origin=1,reads=0.95,deletes=0.1 --keys 1000 --in-flight 1 --warm-up 5
 
+What happens to p99.9 if a node dies? This command ends with the latencies before, during and after the fault:
+  ringspun load --rate 2000 --seconds 30 --event '10s kill node 2 for 5s'
+
 Other examples:
-  ringspun load --seconds 30 --event '10s kill node 2'
   ringspun load --target redis://127.0.0.1:6379 --target redis://127.0.0.1:7379
   ringspun load --target 'cluster:?r=1&w=3' --target 'cluster:?r=2&w=2' --rate 500 --event '2s kill node 2 for 5s'
   ringspun load --sla p99.9=20ms@5000rps

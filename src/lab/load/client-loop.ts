@@ -23,6 +23,7 @@ import {
 import type { Schedule } from './arrivals.js'
 import { isWarmUp, type Part } from './client-settings.js'
 import { threadMicros, utilizationMeter } from './cpu-time.js'
+import type { EventPhases } from './event-phases.js'
 import type { IntervalRecorder } from './histogram-log.js'
 import { KeyOrder } from './key-order.js'
 import {
@@ -38,7 +39,7 @@ import { isOutageTooLong, outageSampleMs, suspensionMsMin } from './outages.js'
 import { addPayload } from './payload.js'
 import { type Session, Slot, type SlotOwner } from './perform.js'
 import type { Outages } from './report.js'
-import type { StepCounts, Steps } from './steps.js'
+import type { PeriodCounts, Steps } from './steps.js'
 import { failureOf, type Period } from './targets/connection.js'
 import { type AnyWorkload, isWorkloadFailure, type Moment, type Operation } from './workload.js'
 
@@ -62,6 +63,7 @@ export interface LoopSettings {
   readonly session: Session
   readonly quota: Quota
   readonly steps: Steps<Samples> | undefined
+  readonly phases: EventPhases<Samples> | undefined
   readonly newSamples: () => Samples
   /** Empty measurements, which outlive the loop so that a later part need not create its histograms. */
   readonly spares: Measured<Samples>[]
@@ -92,7 +94,8 @@ export interface PartResult {
   readonly queued: number
   /** The measured time in which this client did not run at all. */
   readonly suspendedMs: Millis
-  readonly steps: readonly StepCounts[]
+  readonly steps: readonly PeriodCounts[]
+  readonly phases: readonly PeriodCounts[]
   readonly lastSecond: number
   /** The outages that the client has seen in all parts so far. */
   readonly outages: Outages
@@ -187,6 +190,7 @@ export class ClientLoop implements SlotOwner {
       queued,
       suspendedMs: this.suspendedMs,
       steps: this.settings.steps?.counts ?? [],
+      phases: this.settings.phases?.counts ?? [],
       lastSecond: this.second - 1,
       outages: meter.outages,
       isFinished,
@@ -248,10 +252,13 @@ export class ClientLoop implements SlotOwner {
       const outcome = slot.payload.hits > 0 ? 'hit' : 'miss'
       this.record(measured.lookups, outcome, ended - intended)
       this.record(measured.lookupServiceTimes, outcome, ended - sent)
+      if (outcome === 'miss' && slot.originWaitMs !== undefined)
+        this.record(measured.lookupServiceTimes, 'missWithoutOrigin', ended - sent - slot.originWaitMs)
     }
     recorder?.record(type, ended - intended)
     addPayload(measured.payloads, type, slot.payload)
     if (schedule !== undefined) this.noteArrival(slot)
+    this.notePhase(slot, true)
     try {
       if (found !== undefined) this.noteRead(operation as Operation, found.values)
       workload.ended?.(operation as Operation)
@@ -288,13 +295,14 @@ export class ClientLoop implements SlotOwner {
 
   /** Skips this part's overdue operations, and counts those that the run would have measured. */
   private skipUnsent(): number {
-    const { schedule, steps, quota } = this.settings
+    const { schedule, steps, phases, quota } = this.settings
     let count = 0
     for (; schedule !== undefined && this.startAt + schedule.next < this.endAt; schedule.advance()) {
       this.moment.elapsedMs = schedule.next
       if (schedule.next < 0 || quota.used + count >= quota.total || !this.isWanted()) continue
       const step = steps?.at(schedule.next)
       if (step !== undefined) step.unsent++
+      if (phases !== undefined) phases.ofOperation(schedule.next, this.endAt - this.startAt).unsent++
       count++
     }
     return count
@@ -400,6 +408,19 @@ export class ClientLoop implements SlotOwner {
     recordMillis(measured.failures, slot.ended - slot.intended)
     const step = this.settings.steps?.at(slot.intended - this.startAt)
     if (step !== undefined) step.failed++
+    this.notePhase(slot, false)
+  }
+
+  private notePhase({ intended, ended }: Slot, hasSucceeded: boolean): void {
+    const { phases } = this.settings
+    if (phases === undefined || this.second < 0) return
+    const { startAt, endAt } = this
+    const phase = phases.ofOperation(intended - startAt, Math.min(ended, endAt) - startAt)
+    if (!hasSucceeded) phase.failed++
+    else {
+      recordMillis(phase.latencies, ended - intended)
+      if (ended <= endAt) phases.at(ended - startAt).completed++
+    }
   }
 
   private record(histograms: Record<string, Samples>, name: string, ms: Millis): void {

@@ -14,6 +14,8 @@ import type { Address } from './targets/connection.js'
 
 export interface Clients {
   readonly clients: readonly ClientControl[]
+  /** The IDs of the client processes. Undefined if the clients run in this process. */
+  readonly pids?: readonly number[]
   end(): Promise<void>
 }
 
@@ -64,6 +66,7 @@ export function controlOf(remote: Remote<ClientControl>, died: Promise<never>): 
     startWarmUp: (source) => call(remote.startWarmUp(source)),
     endWarmUp: () => call(remote.endWarmUp()),
     run: (part, reportSecond) => call(remote.run(part, proxy(reportSecond))),
+    recover: (recovery) => notify(remote.recover(recovery)),
     end: () => notify(remote.end()),
     check: (hasEvicted, isTargetGone) => call(remote.check(hasEvicted, isTargetGone)),
     close: (cleaning) => call(remote.close(cleaning)),

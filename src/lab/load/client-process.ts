@@ -13,7 +13,7 @@ import type { ClientTask } from './client-thread.js'
 import { LatencyCounts } from './latency-counts.js'
 import type { LedgerMemory } from './ledger/key-table.js'
 import { type Metronome, startMetronome } from './metronome.js'
-import { processEndpoint } from './process-endpoint.js'
+import { followParent, processEndpoint } from './process-endpoint.js'
 import { connectTo } from './targets/open.js'
 import { makeWorkload } from './workload-source.js'
 
@@ -51,9 +51,7 @@ class ProcessClient extends Client {
   }
 }
 
-// A terminal signals the whole process group, and the parent still needs its clients to finish the run.
-for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => {})
-process.once('disconnect', () => process.exit(0))
+followParent()
 process.once('message', (task: ProcessTask) =>
   expose(new ProcessClient(task), processEndpoint(process, 'control')),
 )

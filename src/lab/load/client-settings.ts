@@ -34,6 +34,8 @@ export interface ClientSettings {
   readonly logsHistograms: boolean
   /** The periods of the run in which its own events may cause an outage. */
   readonly plannedFaults: readonly Period[]
+  /** The times of the run at which an event starts a new phase. */
+  readonly eventTimes: readonly Millis[]
   /** Bucket properties that override those of the workload. */
   readonly bucket: Partial<BucketProperties>
 }

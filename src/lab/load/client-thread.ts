@@ -34,6 +34,7 @@ export function runClient({ workload, address, port, metronome, ...parts }: Clie
       startWarmUp: (source) => own.startWarmUp(source),
       endWarmUp: () => own.endWarmUp(),
       run: (part, reportSecond) => own.run(part, reportSecond),
+      recover: (recovery) => own.recover(recovery),
       end: () => own.end(),
       check: (hasEvicted, isTargetGone) => own.check(hasEvicted, isTargetGone),
       close: async (cleaning) => {

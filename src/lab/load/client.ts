@@ -21,6 +21,7 @@ import {
   shareRandomOf,
   warmUpScheduleOf,
 } from './client-settings.js'
+import { EventPhases, type Recovery } from './event-phases.js'
 import { overrideProperties } from './explicit-settings.js'
 import type { IntervalRecorder } from './histogram-log.js'
 import { InitialKeys, initialInFlight } from './initial-keys.js'
@@ -73,6 +74,8 @@ export interface ClientControl {
   /** Deletes the keys of the default warm-up. Call it after all clients have run their parts of it. */
   endWarmUp(): Promise<void>
   run(part: Part, reportSecond: ReportSecond): Promise<PartResult>
+  /** Ends the phase of an event while `run` is in progress. */
+  recover(recovery: Recovery): void
   /** Stops the preparation or the run early. */
   end(): void
   /** Reads back a share of the keys. Call it only for a verified run, and after all clients have stopped. */
@@ -105,6 +108,7 @@ export class Client implements ClientControl {
   private shareRandom!: Random
   private wakeUps: WakeUps | undefined
   private loop: ClientLoop | undefined
+  private phases: EventPhases<Samples> | undefined
   private readonly spares: Measured<Samples>[] = []
   private warmUp: (WarmUpWorkload & { readonly session: Session }) | undefined
   private isEnding = false
@@ -204,15 +208,17 @@ export class Client implements ClientControl {
   }
 
   async run(part: Part, reportSecond: ReportSecond): Promise<PartResult> {
-    const { inFlight, durationMs, hasDuration, arrivals, plannedFaults } = this.parts.settings
+    const { inFlight, durationMs, hasDuration, arrivals, plannedFaults, eventTimes } = this.parts.settings
     const { workload, session, quota, recorder, schedule } = this
     const { newSamples = newHistogram } = this.parts
+    this.phases = this.warmUp === undefined ? EventPhases.of(eventTimes, newSamples) : undefined
     this.loop = new ClientLoop({
       workload,
       session,
       quota,
       recorder,
       steps: Steps.of(arrivals, durationMs, newSamples),
+      phases: this.phases,
       newSamples,
       spares: this.spares,
       hasDuration,
@@ -230,7 +236,7 @@ export class Client implements ClientControl {
     const { loop } = this
     const { outages } = session.meter
     if (!this.isEnding) return withWorkloadErrors(() => loop.run())
-    const counts = { micros: 0, unsent: 0, queued: 0, suspendedMs: 0, steps: [] }
+    const counts = { micros: 0, unsent: 0, queued: 0, suspendedMs: 0, steps: [], phases: [] }
     return { ...counts, outages, lastSecond: -1, isFinished: true, isTargetGone: false }
   }
 
@@ -253,6 +259,10 @@ export class Client implements ClientControl {
   tick(sentAt: Millis): void {
     this.wakeUps?.note(sentAt)
     this.loop?.tick()
+  }
+
+  recover(recovery: Recovery): void {
+    this.phases?.recover(recovery)
   }
 
   end(): void {

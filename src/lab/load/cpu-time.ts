@@ -58,11 +58,16 @@ export class TargetCpuMeter {
     this.parts.push(Promise.all([this.before, this.sample()]))
   }
 
-  /** Returns undefined if a sample is missing, or if the target's counter was reset. */
-  async microsPer(operations: number): Promise<number | undefined> {
+  /** Returns NaN if a sample is missing, or if the target's counter was reset. */
+  async micros(): Promise<number> {
     const parts = (await Promise.all(this.parts)).map(([before, after]) => after - before)
-    if (operations === 0 || !parts.every((micros) => micros >= 0)) return undefined
-    return parts.reduce((sum, micros) => sum + micros, 0) / operations
+    return parts.reduce((sum, micros) => (micros >= 0 ? sum + micros : Number.NaN), 0)
+  }
+
+  /** Returns undefined if the CPU time is unknown. */
+  async microsPer(operations: number): Promise<number | undefined> {
+    const micros = (await this.micros()) / operations
+    return Number.isFinite(micros) ? micros : undefined
   }
 
   private async sample(): Promise<number> {

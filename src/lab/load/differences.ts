@@ -7,7 +7,7 @@
 import { outcomes } from './outcomes.js'
 import type { LoadReport, Outcome, Row } from './report.js'
 
-/** For an outcome, the metric is its median service time. */
+/** For an outcome, the metric is its median service time. For a miss, it excludes the origin's wait. */
 export type Metric =
   | Outcome
   | 'throughput'
@@ -51,7 +51,11 @@ const latencyMeter = (field: 'p50' | 'p99'): Meter => ({
 
 const meters: Readonly<Record<Metric, Meter>> = {
   hit: outcomeMeter('hit'),
-  miss: outcomeMeter('miss'),
+  // The origin's wait is the same for every target, but its timer varies by more than a whole miss takes.
+  miss: {
+    ofRun: (report) => report.outcomes?.miss.withoutOrigin?.p50,
+    ofSecond: (row) => row.medianServiceTimes?.missWithoutOrigin,
+  },
   write: outcomeMeter('write'),
   throughput: { ofRun: (report) => report.perSecond, ofSecond: (row) => row.perSecond },
   medianLatency: latencyMeter('p50'),

@@ -6,7 +6,8 @@
 import { sleep } from '../../base/retry.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { clearTimeout, now, setTimeout, threadClock } from '../../runtime/threads/clock.js'
-import { type Action, changesMembership, type LoadEvent } from './events.js'
+import type { Recovery } from './event-phases.js'
+import { type Action, changesMembership, isDisruptive, type LoadEvent } from './events.js'
 import type { EventReport } from './report.js'
 import type { Target } from './targets/connection.js'
 
@@ -23,12 +24,17 @@ export class EventTimers {
   private readonly isolations = new Map<LoadEvent, NodeId>()
   /** The time until which each killed node is kept down. */
   private readonly downUntil = new Map<NodeId, Millis>()
+  /** The events that have failed, or from which the target has recovered. */
+  private readonly over = new Set<LoadEvent>()
+  /** When the latest disruptive event was due. */
+  private latestMs: Millis = 0
   private startAt: Millis = 0
   private givesUpAt: Millis = Number.POSITIVE_INFINITY
 
   constructor(
     private readonly events: readonly LoadEvent[],
     private readonly target: Pick<Target, 'act' | 'nodes' | 'isChanging'>,
+    private readonly onRecovery: (recovery: Recovery) => void = () => {},
   ) {}
 
   /** `startAt` is the start of the measurement, which must not be interrupted until `stop`. */
@@ -75,6 +81,7 @@ export class EventTimers {
     const { atMs, action, text } = event
     const began = now()
     if (action.type === 'heal') this.isolations.clear()
+    else this.latestMs = Math.max(this.latestMs, atMs)
     if (action.type === 'isolate') this.isolations.set(event, action.node)
     if (action.type === 'kill' && action.ms !== undefined) this.downUntil.set(action.node, began + action.ms)
     const error = await this.inOrder(action).then(
@@ -83,7 +90,27 @@ export class EventTimers {
     )
     const ms = now() - began
     const hasEnded = error === undefined && action.type !== 'heal' && (await this.waitForEnd(event))
-    this.report.push({ second: atMs / 1000, text, ms, lastedMs: hasEnded ? now() - began : undefined, error })
+    const endedAt = now()
+    const downMs = action.type === 'kill' && error === undefined ? action.ms : undefined
+    this.report.push({
+      second: atMs / 1000,
+      text,
+      type: action.type,
+      ms,
+      lastedMs: hasEnded ? endedAt - began : undefined,
+      restartSecond: downMs && (atMs + downMs) / 1000,
+      recoveredSecond: hasEnded ? (endedAt - this.startAt) / 1000 : undefined,
+      error,
+    })
+    if (isDisruptive(event) && (hasEnded || error !== undefined)) this.noteOver(event, endedAt - this.startAt)
+  }
+
+  /** The target has recovered once all events so far are over. */
+  private noteOver(event: LoadEvent, atMs: Millis): void {
+    const { events, over, latestMs } = this
+    over.add(event)
+    if (events.every((each) => over.has(each) || each.atMs > latestMs || !isDisruptive(each)))
+      this.onRecovery({ eventMs: latestMs, atMs })
   }
 
   /** Executes an action. Membership changes run one at a time. */
@@ -125,7 +152,14 @@ export class EventTimers {
     const began = now()
     if (!(await this.reconnect([event]))) return
     const ms = now() - began
-    this.report.push({ second: atMs / 1000, text: 'heal', ms, lastedMs: undefined, error: undefined })
+    this.report.push({
+      second: atMs / 1000,
+      text: 'heal',
+      type: 'heal',
+      ms,
+      lastedMs: undefined,
+      error: undefined,
+    })
   }
 
   /**

@@ -66,6 +66,11 @@ export function parseEvent(text: string): LoadEvent {
   return { atMs, action, text }
 }
 
+/** Whether the target has to recover from the event. `heal` only ends other events. */
+export function isDisruptive({ action }: LoadEvent): boolean {
+  return action.type !== 'heal'
+}
+
 export function changesMembership({ type }: Action): boolean {
   return type === 'join' || type === 'leave'
 }

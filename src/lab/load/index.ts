@@ -7,6 +7,7 @@ export type { LoadOptions, OnRow, Phase } from './options.js'
 export type { Payload } from './payload.js'
 export type {
   Check,
+  EventPhase,
   EventReport,
   LoadReport,
   MeasuredBucket,

@@ -124,8 +124,9 @@ export interface Measured<H extends Samples = RecordableHistogram> {
   readonly latencies: Record<string, H>
   /** The same operations, timed from when they were sent. */
   readonly serviceTimes: Record<string, H>
-  /** The latencies and service times of the reads of a cache, under `hit` and `miss`. */
+  /** The latencies of the reads of a cache, under `hit` and `miss`. */
   readonly lookups: Record<string, H>
+  /** The service times of the reads of a cache, under `hit`, `miss` and `missWithoutOrigin`. */
   readonly lookupServiceTimes: Record<string, H>
   /** The latencies of failed requests. */
   failures: H | undefined

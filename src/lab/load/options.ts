@@ -21,6 +21,7 @@ import {
 import { isRedisUrl, parseRedisUrl } from '../../redis-client/address.js'
 import { type Arrivals, checkArrivals } from './arrivals.js'
 import type { ClientSettings } from './client-settings.js'
+import { eventTimesOf } from './event-phases.js'
 import { type LoadEvent, parseEvent } from './events.js'
 import { withTargetSettings } from './explicit-settings.js'
 import { optionError } from './option-error.js'
@@ -337,6 +338,7 @@ export function checkLoadOptions(given: LoadOptions): RunSettings {
     keys,
     ...withTargetSettings(given.target, workload, { parameters, bucket: options.bucket ?? {} }),
     plannedFaults: plannedFaultsOf(events),
+    eventTimes: eventTimesOf(events),
   }
   checkCombination(client, workload)
   const { sla = [], onPhase = () => {}, onRow = () => {}, onWarning = () => {} } = options

@@ -12,7 +12,11 @@ const writeKinds: readonly Kind[] = ['put', 'update', 'delete']
 type Histograms = Readonly<Record<string, RecordableHistogram>>
 
 /** Returns the histograms that make up an outcome. */
-function partsOf(outcome: Outcome, lookups: Histograms, byType: Histograms): RecordableHistogram[] {
+function partsOf(
+  outcome: Outcome | 'missWithoutOrigin',
+  lookups: Histograms,
+  byType: Histograms,
+): RecordableHistogram[] {
   const parts = outcome === 'write' ? writeKinds.map((kind) => byType[kind]) : [lookups[outcome]]
   return parts.filter((part): part is RecordableHistogram => part !== undefined && part.count > 0)
 }
@@ -31,6 +35,9 @@ export function outcomesOf(measured: Measured): LoadReport['outcomes'] {
     {
       latency: summary(partsOf(outcome, measured.lookups, measured.latencies)),
       serviceTime: summary(partsOf(outcome, measured.lookupServiceTimes, measured.serviceTimes)),
+      ...(outcome === 'miss' && {
+        withoutOrigin: summary(partsOf('missWithoutOrigin', measured.lookupServiceTimes, {})),
+      }),
     },
   ])
   return Object.fromEntries(entries)
@@ -48,8 +55,9 @@ export function medianServiceTimesOf(
   scratch: RecordableHistogram,
 ): Row['medianServiceTimes'] {
   const { serviceTimes, lookupServiceTimes } = measured
-  const medians: Partial<Record<Outcome | 'all', Millis>> = {}
-  for (const name of isCache(measured) ? [...outcomes, 'all' as const] : ['all' as const]) {
+  const medians: Partial<Record<keyof Row['medianServiceTimes'], Millis>> = {}
+  const ofCache = isCache(measured) ? [...outcomes, 'missWithoutOrigin' as const] : []
+  for (const name of [...ofCache, 'all' as const]) {
     const parts =
       name === 'all' ? Object.values(serviceTimes) : partsOf(name, lookupServiceTimes, serviceTimes)
     if (mergeInto(scratch, parts).count > 0) medians[name] = scratch.percentile(50) / 1e6

@@ -54,6 +54,8 @@ export class Slot implements Receiver<unknown> {
   ended: Millis = Number.NaN
   /** The versions that the operation has read, if it reads a key. */
   found: Found | undefined
+  /** How long the operation waited for the origin. Undefined if it may have waited for another's loader. */
+  originWaitMs: Millis | undefined
   readonly payload = newPayload()
   private readonly ticket = new Ticket()
   private request: 'read' | 'read-through' | 'write' | 'other' = 'other'
@@ -69,6 +71,7 @@ export class Slot implements Receiver<unknown> {
   perform(operation: Operation | Command): void {
     this.operation = operation
     this.found = undefined
+    this.originWaitMs = 0
     this.request = 'other'
     resetPayload(this.payload)
     this.session.meter.sent++
@@ -147,6 +150,7 @@ export class Slot implements Receiver<unknown> {
       if (operation.type === 'fill' && connection.getOrLoad !== undefined) {
         this.request = 'read-through'
         this.loaded = undefined
+        this.originWaitMs = undefined
         connection.getOrLoad(key, operation.ttl, () => this.load(operation), this)
       } else {
         this.request = 'read'
@@ -161,7 +165,9 @@ export class Slot implements Receiver<unknown> {
     const loaded = Buffer.from(this.session.ledger?.startLoad(key, value, now()) ?? value)
     if (this.operation === operation) this.loaded = loaded
     this.owner.loading?.()
-    await sleep(threadClock, originMs)
+    const from = now()
+    if (originMs > 0) await sleep(threadClock, originMs)
+    if (this.loaded === loaded) this.originWaitMs = now() - from
     return loaded
   }
 
@@ -174,7 +180,10 @@ export class Slot implements Receiver<unknown> {
     payload.bytesWritten = loaded?.length ?? 0
     // The result of the call's own loader does not confirm that the cache stores anything.
     if (!result.isHit && loaded?.equals(result.values[0] as Uint8Array)) ledger?.cancelRead(ticket)
-    else ledger?.endRead(ticket, this.key, result.values, this.ended)
+    else {
+      this.originWaitMs = undefined
+      ledger?.endRead(ticket, this.key, result.values, this.ended)
+    }
   }
 
   private put(value: Uint8Array, ttl: Millis | undefined, context: string | undefined): void {
@@ -190,7 +199,12 @@ export class Slot implements Receiver<unknown> {
 
   private fetchFromOrigin(operation: Fill, found: Found): void {
     this.owner.loading?.()
-    setTimeout(() => this.writeAfterRead(operation, found), operation.originMs)
+    if (operation.originMs === 0) return this.writeAfterRead(operation, found)
+    const from = now()
+    setTimeout(() => {
+      this.originWaitMs = now() - from
+      this.writeAfterRead(operation, found)
+    }, operation.originMs)
   }
 
   private writeAfterRead(operation: Update | Fill, { values, context }: Found): void {

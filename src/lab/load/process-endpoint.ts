@@ -1,4 +1,4 @@
-// Lets Comlink call between a client process and its parent. A process has only one IPC channel and cannot
+// Lets Comlink call between a child process and its parent. A process has only one IPC channel and cannot
 // transfer ports, so each message carries the name of its conversation.
 
 import type { EventEmitter } from 'node:events'
@@ -12,6 +12,13 @@ interface Envelope {
 
 interface Peer extends Pick<EventEmitter, 'on'> {
   send?(message: Envelope, sent: () => void): unknown
+}
+
+/** Makes this child process exit with its parent, and not before. */
+export function followParent(): void {
+  // A terminal signals the whole process group, and the parent still needs its children to finish the run.
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => {})
+  process.once('disconnect', () => process.exit(0))
 }
 
 export function processEndpoint(peer: Peer, name: Envelope['name']): Endpoint {

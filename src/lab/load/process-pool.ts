@@ -1,11 +1,10 @@
 // Starts the client processes of a run. They map the memory of one ledger, so each read is checked against
 // the writes of all processes. A call to a process that has exited fails.
 
-import { fork } from 'node:child_process'
 import { expose, wrap } from 'comlink'
-import { RingspunError } from '../../base/errors.js'
 import { canMapMemory } from '../../base/system/shared-memory.js'
 import { MemoryFile, nameOf } from '../../base/system/shared-pages.js'
+import { startChild } from './child-process.js'
 import type { ClientControl } from './client.js'
 import type { PartResult, ReportSecond } from './client-loop.js'
 import { type Clients, controlOf } from './client-pool.js'
@@ -28,6 +27,7 @@ export function startClientProcesses(
   )
   return {
     clients: started.map(({ control }) => control),
+    pids: started.map(({ pid }) => pid),
     end: async () => {
       await Promise.all(started.map(({ stop }) => stop()))
       file?.close()
@@ -48,19 +48,9 @@ function shareLedger(memory: LedgerMemory): { file: MemoryFile; ledger: ProcessT
   return { file, ledger: { ...memory, buffer: nameOf(file.descriptor, file.add(bytes), bytes) } }
 }
 
-function startProcess(task: ProcessTask): { control: ClientControl; stop(): Promise<void> } {
-  // The parent's flags may name a script to evaluate, or an inspector port that is taken.
-  const child = fork(new URL('./client-process.js', import.meta.url), {
-    serialization: 'advanced',
-    execArgv: [],
-  })
-  const died = new Promise<never>((_, reject) => {
-    const fail = (reason: string): void =>
-      reject(new RingspunError('load-failed', `a client process of the load generator ${reason}`))
-    child.on('error', ({ message }) => fail(`failed: ${message}`))
-    child.once('exit', (code, signal) => fail(`exited with ${signal ?? `code ${code}`}`))
-  })
-  const exited = died.catch(() => {})
+function startProcess(task: ProcessTask): { control: ClientControl; pid: number; stop(): Promise<void> } {
+  const program = new URL('./client-process.js', import.meta.url)
+  const { child, died, stop } = startChild(program, 'a client process of the load generator')
   child.send?.(task, () => {})
   const remote = wrap<ClientControl & { run(part: Part): Promise<PartResult> }>(
     processEndpoint(child, 'control'),
@@ -75,10 +65,7 @@ function startProcess(task: ProcessTask): { control: ClientControl; stop(): Prom
         return Promise.race([remote.run(part), died])
       },
     },
-    stop: () => {
-      // The client has closed its connection, and ignores the other signals.
-      child.kill('SIGKILL')
-      return exited
-    },
+    pid: child.pid as number,
+    stop,
   }
 }

@@ -3,6 +3,7 @@
 import type { Millis } from '../../base/units.js'
 import type { BucketProperties } from '../../client/api/api.js'
 import type { Arrivals } from './arrivals.js'
+import type { Action } from './events.js'
 import type { Kind, Latencies, Percentile, Versions } from './measured.js'
 import type { Payload } from './payload.js'
 import type { ServiceLevelResult } from './service-level.js'
@@ -14,6 +15,11 @@ export type Outcome = 'hit' | 'miss' | 'write'
 export interface OutcomeTimes {
   readonly latency: Latencies
   readonly serviceTime: Latencies
+  /**
+   * The service times of misses, minus the time that each spent waiting for the simulated origin. Calls that
+   * waited for another call's loader are left out. Undefined for hits and writes.
+   */
+  readonly withoutOrigin?: Latencies
 }
 
 /** The measurements of one second of the run. */
@@ -28,7 +34,7 @@ export interface Row {
   /** The latencies of all operation types together. */
   readonly latencies: Latencies
   /** The median service time of all operations, and of each outcome that a cache had in this second. */
-  readonly medianServiceTimes: Readonly<Partial<Record<Outcome | 'all', Millis>>>
+  readonly medianServiceTimes: Readonly<Partial<Record<Outcome | 'missWithoutOrigin' | 'all', Millis>>>
   readonly versions: Versions
   /** The fraction of this second in which the busiest client thread was not idle. */
   readonly busy: number
@@ -46,6 +52,37 @@ export interface Step {
   readonly latencies: Latencies
   /** The fraction of the time in which the busiest client thread was not idle. */
   readonly busy: number
+}
+
+export type PhasePercentile = 'p50' | 'p99' | 'p999'
+
+/**
+ * The measurements of one phase of a run with events. An operation that was waiting at any time during an
+ * event's phase counts for that phase, and not for the phase before or after it.
+ */
+export interface EventPhase {
+  /**
+   * 'before' ends at the first event. 'event' lasts from an event until the target has recovered, or until
+   * the next event. 'after' lasts from a recovery until the next event, or until the end of the run.
+   */
+  readonly type: 'before' | 'event' | 'after'
+  /** The events that were in effect when the phase started, as the user wrote them. */
+  readonly events: readonly string[]
+  /** The start of the phase, in seconds since the start of the run. */
+  readonly second: number
+  /** The duration of the phase, in seconds. */
+  readonly seconds: number
+  /** The operations per second that completed successfully during the phase. */
+  readonly perSecond: number
+  readonly operations: number
+  readonly failed: number
+  readonly unsent: number
+  /** The latencies of the successful operations. */
+  readonly latencies: Latencies
+  /** Counts failed and unsent operations as infinitely slow. Undefined if all operations succeeded. */
+  readonly latenciesWithFailures: Latencies | undefined
+  /** The percentiles that are unreliable, because fewer than four operations lie above them. */
+  readonly tooFewSamples: readonly PhasePercentile[]
 }
 
 /** One run of a search for the highest rate. */
@@ -107,6 +144,8 @@ export interface EventReport {
   /** When the event was due, in seconds since the start of the run. */
   readonly second: number
   readonly text: string
+  /** The kind of event. Undefined for a failed attempt to undo a fault. */
+  readonly type?: Action['type']
   /** How long the cluster took to accept the event, in milliseconds. */
   readonly ms: Millis
   /**
@@ -115,6 +154,10 @@ export interface EventReport {
    * for `heal`, and if the run did not see the end.
    */
   readonly lastedMs: Millis | undefined
+  /** When a node that was kept down was due to restart, in seconds since the start of the run. */
+  readonly restartSecond?: number | undefined
+  /** When `lastedMs` ended, in seconds since the start of the run. */
+  readonly recoveredSecond?: number | undefined
   readonly error: string | undefined
 }
 
@@ -267,6 +310,11 @@ export interface LoadReport {
   readonly processor: ProcessorTime
   /** The fraction of this machine's CPU time that the hypervisor withheld, or 0 if that is unknown. */
   readonly stolenShare: number
+  /**
+   * The fraction of this machine's CPU time that programs other than the generator and the target used.
+   * Undefined if the run was very short, or if the CPU time of the target is unknown.
+   */
+  readonly otherProgramsShare: number | undefined
   /** The fraction of the time in which the busiest client thread was not idle, and whether that mattered. */
   readonly generator: { readonly busy: number; readonly isBottleneck: boolean }
   readonly rows: readonly Row[]
@@ -275,6 +323,8 @@ export interface LoadReport {
   /** The result of `searchRate`: the highest rate that held, if any, and all trials in order of rate. */
   readonly search?: { readonly rate: number | undefined; readonly trials: readonly Trial[] }
   readonly events: readonly EventReport[]
+  /** The phases before, during and after the events, in order. Undefined if the run reached no event. */
+  readonly phases: readonly EventPhase[] | undefined
   readonly sla: readonly ServiceLevelResult[]
   /** The result of the verification. Undefined for `empty:`, with `commands`, and with `verify: false`. */
   readonly check: Check | undefined

@@ -1,4 +1,4 @@
-// One run of the load generator, divided into phases. load.ts interleaves the phases of compared runs.
+// One run of the load generator, divided into stages. load.ts interleaves the stages of compared runs.
 //
 //     open:    opens the target and starts the clients
 //     connect: the clients connect, and the run is checked against the target
@@ -11,11 +11,13 @@
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import { clearInterval, now, setInterval } from '../../runtime/threads/clock.js'
+import { cpuTime, OtherProgramsMeter } from './busy-machine.js'
 import { allOrStop, type ClientControl, type Prepared } from './client.js'
 import { warmUpPart } from './client-settings.js'
 import { persistenceOf } from './comparison.js'
 import { withLimitRemedy } from './connection-limit.js'
 import { TargetCpuMeter } from './cpu-time.js'
+import { EventPhases } from './event-phases.js'
 import { EventTimers } from './event-timers.js'
 import type { HistogramLog } from './histogram-log.js'
 import { checkKeptKeys } from './kept-keys.js'
@@ -49,6 +51,8 @@ export class LoadRun {
   private readonly endClients: () => Promise<void>
   private readonly totals: Totals
   private readonly events: EventTimers
+  private readonly phases: EventPhases | undefined
+  private readonly otherPrograms: OtherProgramsMeter
   private readonly steal = new StealMeter()
   private readonly targetCpu: TargetCpuMeter
   private prepared: readonly Prepared[] = []
@@ -73,10 +77,15 @@ export class LoadRun {
     private readonly metronome: Metronome | undefined,
     private readonly log: HistogramLog | undefined,
   ) {
-    const { clients, end } = startClients(settings, target, metronome)
+    const { clients, end, pids } = startClients(settings, target, metronome)
     this.clients = clients
     this.endClients = end
-    this.events = new EventTimers(settings.events, target)
+    this.phases = EventPhases.of(settings.client.eventTimes, newHistogram)
+    this.events = new EventTimers(settings.events, target, (recovery) => {
+      this.phases?.recover(recovery)
+      for (const client of clients) client.recover(recovery)
+    })
+    this.otherPrograms = new OtherProgramsMeter(() => cpuTime(pids))
     this.targetCpu = new TargetCpuMeter(target)
     this.poller = setInterval(() => target.observe().catch(() => {}), pollMs)
     const { arrivals, durationMs } = settings.client
@@ -85,6 +94,7 @@ export class LoadRun {
       settings.onRow,
       Steps.of(arrivals, durationMs, newHistogram),
       log,
+      this.phases,
     )
   }
 
@@ -95,7 +105,8 @@ export class LoadRun {
       await findWorkload(settings.workload, settings.client.parameters)
     const { histogramLog: path } = options
     const log = path === undefined ? undefined : new (await import('./histogram-log.js')).HistogramLog(path)
-    const target = await openTarget(options.target, settings.target).catch((error) => {
+    const hasEvents = settings.events.length > 0
+    const target = await openTarget(options.target, settings.target, hasEvents).catch((error) => {
       throw withLimitRemedy(error, false)
     })
     let metronome: Metronome | undefined
@@ -136,9 +147,9 @@ export class LoadRun {
     if (!this.isEnded) await this.preload()
   }
 
-  /** Runs a phase on all clients. If one of them fails, the others are stopped. */
-  private onAllClients<T>(phase: (client: ClientControl) => Promise<T>): Promise<T[]> {
-    return allOrStop(this.clients.map(phase), () => this.end())
+  /** Runs a stage on all clients. If one of them fails, the others are stopped. */
+  private onAllClients<T>(stage: (client: ClientControl) => Promise<T>): Promise<T[]> {
+    return allOrStop(this.clients.map(stage), () => this.end())
   }
 
   private async preload(): Promise<void> {
@@ -183,7 +194,7 @@ export class LoadRun {
     this.totals.begin(part)
     this.metronome?.start(part)
     this.events.start(startAt)
-    const meters = [this.steal, this.targetCpu]
+    const meters = [this.steal, this.targetCpu, this.otherPrograms]
     if (warmUpMs === 0) for (const meter of meters) meter.start()
     try {
       const results = await this.onAllClients(async (client) => {
@@ -292,8 +303,10 @@ export class LoadRun {
         address?.type === 'cache' ? { memory: address.budget, evictions: observed.evictions } : undefined,
       sla: measured.sla.map((result, at) => this.qualify(result, sla[at] as ServiceLevel, measured.seconds)),
       stolenShare: this.steal.share,
+      otherProgramsShare: await this.otherProgramsShare(),
       hitRatio: isCache && hits + none > 0 ? hits / (hits + none) : undefined,
       events,
+      phases: this.phases?.report(events, measured.seconds * 1000),
       check,
     }
     const unchecked =
@@ -313,6 +326,13 @@ export class LoadRun {
         ...this.optionWarnings(prepared, events),
       ],
     }
+  }
+
+  /** A cluster to which this process is only attached may run in a holder, whose CPU time is unknown. */
+  private async otherProgramsShare(): Promise<number | undefined> {
+    const type = this.target.address?.type
+    const isInProcess = type === 'cluster' || type === 'empty'
+    return this.otherPrograms.shareBeside(isInProcess ? 0 : (await this.targetCpu.micros()) / 1000)
   }
 
   /** Adds the facts that the latencies do not show to the result of a service level. */

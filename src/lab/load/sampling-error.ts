@@ -29,6 +29,11 @@ export function percentileInterval(
   return [low <= 0 ? 0 : millisAt(low), high >= 100 ? Number.POSITIVE_INFINITY : millisAt(high)]
 }
 
+/** Returns the number of requests from which a percentile's confidence interval has an upper end. */
+export function requestsMinFor(percentile: number): number {
+  return Math.round(marginRequestsMin / (1 - percentile / 100))
+}
+
 /** Whether the true value may lie on either side of `limit`. */
 export function straddles([low, high]: readonly [number, number], limit: number): boolean {
   return low <= limit && limit < high

@@ -4,6 +4,7 @@ import type { RecordableHistogram } from 'node:perf_hooks'
 import type { Millis } from '../../base/units.js'
 import type { PartResult } from './client-loop.js'
 import type { Part } from './client-settings.js'
+import type { EventPhases } from './event-phases.js'
 import type { HistogramLog } from './histogram-log.js'
 import {
   addMeasured,
@@ -67,6 +68,7 @@ export class Totals {
     private readonly onRow: OnRow,
     private readonly steps?: Steps,
     private readonly log?: HistogramLog,
+    private readonly phases?: EventPhases,
   ) {}
 
   begin({ untilMs }: Part): void {
@@ -97,9 +99,10 @@ export class Totals {
     for (const [second, open] of [...this.open].sort(([a], [b]) => a - b)) this.close(second, open)
   }
 
-  addResult({ micros, unsent, queued, steps, lastSecond }: PartResult): void {
+  addResult({ micros, unsent, queued, steps, phases, lastSecond }: PartResult): void {
     this.lastSeconds.push(lastSecond)
     this.steps?.add(steps)
+    this.phases?.add(phases)
     this.queued += queued
     this.clientMicros += micros
     this.unsent += unsent

@@ -4,6 +4,7 @@
 // Invariant: a run passes only if a read has confirmed a write, and nothing contradicts the target's
 // guarantees.
 
+import { busyMachineWarning } from './busy-machine.js'
 import { type Kind, kinds } from './measured.js'
 import { outageMsMax } from './outages.js'
 import { evictableKeys } from './preflight.js'
@@ -167,8 +168,8 @@ function timeWarnings(report: Evidence): string[] {
         `${text} is undecided, because a few requests would change the result: use more --seconds`,
       )
   }
-  const stolen = stealWarning(stolenShare)
-  return stolen === undefined ? warnings : [...warnings, stolen]
+  const disturbances = [busyMachineWarning(report.otherProgramsShare), stealWarning(stolenShare)]
+  return [...warnings, ...disturbances.filter((warning) => warning !== undefined)]
 }
 
 function serverWarnings(server: ServerReport): string[] {

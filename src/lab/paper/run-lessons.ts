@@ -1,7 +1,7 @@
 // Runs the lessons in order and collects their findings. A lesson that fails does not stop the others.
 
+import { busyMachineNote, cpuTime } from '../load/busy-machine.js'
 import { readTicks, StealMeter, stealSentence } from '../load/stolen-time.js'
-import { busyMachineNote, cpuTime } from './busy-machine.js'
 import type { Finding, Laboratory, Lesson } from './lesson.js'
 
 export type LessonReport = Omit<Lesson, 'run' | 'seconds'> &

@@ -31,7 +31,18 @@ test.runIf(process.platform === 'linux')(
   },
 )
 
+test('a shared cache takes events, and the phases account for every operation', async () => {
+  const [target, workload] = ['cache:?memory=2mb&nodes=2&threads=0', 'cache:origin=0,reads=0.8']
+  const run = { target, workload, keys: 50, inFlight: 2, seconds: 2, warmUpSeconds: 0 }
+  const { verdict, events, phases, operations } = await runLoad({ ...run, events: ['0s kill node 2'] })
+  expect([verdict, events]).toMatchObject(['passed', [{ lastedMs: expect.any(Number), error: undefined }]])
+  expect(phases[0]).toMatchObject({ type: 'event', events: ['0s kill node 2'] })
+  expect(phases.reduce((sum, phase) => sum + phase.operations, 0)).toBe(operations)
+})
+
 test.each([
+  [{ target: 'cache:?nodes=1&threads=0', events: ['1s kill node 2'] }, 'the cluster has the nodes 1'],
+  [{ target: 'cache:?nodes=many', events: ['1s kill node 2'] }, 'nodes must be'],
   [{ target: 'cache:?n=3' }, 'but not "n"'],
   [{ target: 'cache:?memory=64' }, 'at least 1mb'],
   [{ target: 'cache:?nodes=many' }, 'nodes must be'],

@@ -16,7 +16,7 @@ import {
   recordMillis,
 } from '../../../dist/lab/load/measured.js'
 import { OutageMeter } from '../../../dist/lab/load/outages.js'
-import { performOnce } from '../../../dist/lab/load/perform.js'
+import { performOnce, Slot } from '../../../dist/lab/load/perform.js'
 import { CacheConnection } from '../../../dist/lab/load/targets/cache-connection.js'
 
 /** Connects to a single-flight cache. With `isFaulty`, its sets and deletes have no effect. */
@@ -109,5 +109,18 @@ test.each([
       { servers: [{ memoryBytesMax, memoryBytes: 100 }], warnings: [] },
     ])
     expect(warnings).toHaveLength(count)
+  },
+)
+
+test.each([0, 5])(
+  'a fill with an origin of %i ms writes in the same turn only without a wait',
+  (originMs) => {
+    const calls: string[] = []
+    const connection = {
+      get: (_key, receiver) => receiver.resolve({ values: [] }),
+      put: () => calls.push('put'),
+    }
+    new Slot({ connection, meter: {} }, {}).perform({ type: 'fill', key: 'a', value: Buffer.of(1), originMs })
+    expect(calls).toEqual(originMs === 0 ? ['put'] : [])
   },
 )

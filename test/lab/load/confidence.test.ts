@@ -1,6 +1,7 @@
-// Tests the two reasons to distrust a measurement: too few requests, and CPU time that a hypervisor withheld.
+// Tests the reasons to distrust a measurement: too few requests, and CPU time that others took.
 
 import { expect, test } from 'vitest'
+import { OtherProgramsMeter } from '../../../dist/lab/load/busy-machine.js'
 import { newHistogram, recordMillis } from '../../../dist/lab/load/measured.js'
 import { checkLoadOptions } from '../../../dist/lab/load/options.js'
 import { judgeServiceLevel, parseServiceLevel } from '../../../dist/lab/load/service-level.js'
@@ -48,4 +49,21 @@ test('steal time counts only during the measured periods', () => {
 test('a run warns only about a noticeable share of steal time', () => {
   expect(warningsOf({ stolenShare: 0.01 })).toEqual([])
   expect(warningsOf({ stolenShare: 0.25 })).toEqual([expect.stringContaining('hypervisor withheld 25 %')])
+})
+
+test.each([
+  ['other programs', 2_000, 0, ['using 50 % of its CPU time']],
+  ['the target', 2_000, 900, []],
+  ['a target whose CPU time is unknown', 2_000, Number.NaN, []],
+  ['other programs in a very short run', 200, 0, []],
+])('if half of the CPU time goes to %s, the warnings match', (_, totalMs, targetMs, expected) => {
+  const readings = [
+    { idle: 0, busy: 0, own: 0 },
+    { idle: 0.1 * totalMs, busy: 0.9 * totalMs, own: 0.4 * totalMs },
+  ]
+  const meter = new OtherProgramsMeter(() => readings.shift())
+  meter.start()
+  meter.stop()
+  const warnings = warningsOf({ otherProgramsShare: meter.shareBeside(targetMs) })
+  expect(warnings).toEqual(expected.map((text) => expect.stringContaining(text)))
 })

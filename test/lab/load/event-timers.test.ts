@@ -7,22 +7,27 @@ import { now } from '../../../dist/runtime/threads/clock.js'
 
 function start(events: readonly string[], refused?: Action['type']) {
   const actions: string[] = []
+  const recoveries: number[] = []
   const cluster = { state: 'down', complete: false, isChanging: true, polls: 0 }
   const poll = <T>(value: T) => {
     cluster.polls++
     return value
   }
-  const timers = new EventTimers(events.map(parseEvent), {
-    act: async (action) => {
-      if (action.type === refused) throw new Error('the connection is broken')
-      actions.push(Object.values(action).join(' ').trim())
+  const timers = new EventTimers(
+    events.map(parseEvent),
+    {
+      act: async (action) => {
+        if (action.type === refused) throw new Error('the connection is broken')
+        actions.push(Object.values(action).join(' ').trim())
+      },
+      nodes: async () => poll([{ node: 2, ...cluster }]),
+      isChanging: async () => poll(cluster.isChanging),
     },
-    nodes: async () => poll([{ node: 2, ...cluster }]),
-    isChanging: async () => poll(cluster.isChanging),
-  })
+    ({ eventMs }) => recoveries.push(eventMs),
+  )
   timers.start(now())
   const acted = (count: number) => vi.waitFor(() => expect(actions).toHaveLength(count), 10_000)
-  return { timers, actions, cluster, acted }
+  return { timers, actions, cluster, acted, recoveries }
 }
 
 test.each([
@@ -66,6 +71,19 @@ test('a node that is still kept down may restart when the run stops', async () =
     lastedMs: undefined,
     error: undefined,
   })
+})
+
+test('the target has recovered only when the last of several overlapping events is over', async () => {
+  const { timers, cluster, acted, recoveries } = start(
+    ['0s kill node 2', '1ms kill node 3', '1ms wipe node 3'],
+    'wipe',
+  )
+  await acted(2)
+  await vi.waitFor(() => expect(cluster.polls).toBeGreaterThan(2), 10_000)
+  expect(recoveries).toEqual([])
+  Object.assign(cluster, { state: 'up', complete: true })
+  await timers.finish()
+  expect(recoveries).toEqual([1])
 })
 
 test('an error is recorded, not thrown, if the server is gone before the node is reconnected', async () => {

@@ -17,6 +17,7 @@ test.each([
     expect([hit, miss, write].map((each) => each[time].count)).toEqual([hits, misses, 200 - hits - misses])
   expect(Object.keys(report.latencies)).not.toContain('hit')
   expect(/the cache was cold/.test(report.warnings.join())).toBe(hasOrigin)
+  expect(miss.withoutOrigin.count).toBe(misses)
   // A timer may fire a little early.
   if (hasOrigin) expect(miss.serviceTime.p50).toBeGreaterThan(3)
 })

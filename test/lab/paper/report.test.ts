@@ -1,7 +1,7 @@
 // Tests how a run of experiments reports failures, particularly on a machine that was busy with other work.
 
 import { expect, test } from 'vitest'
-import type { CpuTime } from '../../../dist/lab/paper/busy-machine.js'
+import type { CpuTime } from '../../../dist/lab/load/busy-machine.js'
 import type { Finding, Lesson } from '../../../dist/lab/paper/lesson.js'
 import { runLessons } from '../../../dist/lab/paper/run-lessons.js'
 

@@ -6,6 +6,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { wrap } from 'comlink'
 import { limits } from '../../../base/limits.js'
 import { attempt } from '../../../base/system/attempt.js'
 import type { AnyCluster, ClusterOptions } from '../../../client/api/api.js'
@@ -15,9 +16,12 @@ import { holderPid } from '../../../processes/holder-folder.js'
 import { Cluster } from '../../../processes/open.js'
 import { endUnusedHolder } from '../../../processes/reach-holder.js'
 import { processesDirectory } from '../../../storage/data-directory.js'
+import { startChild } from '../child-process.js'
 import { processMicros } from '../cpu-time.js'
 import { optionError } from '../option-error.js'
+import { processEndpoint } from '../process-endpoint.js'
 import { CacheConnection } from './cache-connection.js'
+import type { HolderControl } from './cache-holder.js'
 import type { CacheAddress, Connection, Target } from './connection.js'
 import { optionsInUrl } from './target-url.js'
 
@@ -71,19 +75,43 @@ export async function connectToCache(address: CacheAddress): Promise<Connection>
   return new CacheConnection(cache, () => cluster.close())
 }
 
-export async function openCache(url: string): Promise<Target> {
+/** Starts a holder process that executes events (cache-holder.ts). Its calls fail once it has exited. */
+function startHolder(): { control: HolderControl; stop(): Promise<void> } {
+  const program = new URL('./cache-holder.js', import.meta.url)
+  const { child, died, stop } = startChild(program, 'the holder process of the target cache:')
+  const remote = wrap<HolderControl>(processEndpoint(child, 'control'))
+  const call = <T>(response: Promise<T>): Promise<T> => Promise.race([response, died])
+  const control: HolderControl = {
+    open: (options) => call(remote.open(options)),
+    observe: () => call(remote.observe()),
+    checkEvents: (events) => call(remote.checkEvents(events)),
+    act: (action) => call(remote.act(action)),
+    nodes: () => call(remote.nodes()),
+    isChanging: () => call(remote.isChanging()),
+  }
+  return { control, stop }
+}
+
+/** Without events, the cluster starts its own holder process, as it does in an application. */
+export async function openCache(url: string, hasEvents: boolean): Promise<Target> {
   const settings = parseCacheUrl(url)
   const dir = mkdtempSync(join(tmpdir(), 'ringspun-load-'))
   const address: CacheAddress = { type: 'cache', dir, ...settings }
   const remove = (): void => attempt(() => rmSync(dir, { recursive: true, force: true, maxRetries: 10 }))
   process.once('exit', remove)
+  const own = hasEvents ? startHolder() : undefined
   const discard = async (): Promise<void> => {
+    await own?.stop()
     // A holder that does not respond now exits by itself, because it has no clients left.
     await endUnusedHolder(dir).catch(() => {})
     process.off('exit', remove)
     remove()
   }
-  const [cluster, cache] = await attach(address).catch(async (error: unknown) => {
+  const open = async () => {
+    await own?.control.open({ ...settings.options, dir })
+    return attach(address)
+  }
+  const [cluster, cache] = await open().catch(async (error: unknown) => {
     await discard()
     throw error
   })
@@ -97,17 +125,14 @@ export async function openCache(url: string): Promise<Target> {
     prefix: '',
     connect: () => connectToCache(address),
     observe: async () => ({
-      evictions: cache.stats().evictions ?? 0,
-      wasDegraded: false,
+      // A node that restarts resets its share of the cache's statistics.
+      ...((await own?.control.observe()) ?? { evictions: cache.stats().evictions ?? 0, wasDegraded: false }),
       cpuMicros: processMicros(holder),
     }),
-    checkEvents: async (events) => {
-      if (events.length > 0)
-        throw optionError('events', 'the target cache: has no events: use cluster: or a ringspun server')
-    },
-    act: async () => {},
-    nodes: async () => cluster.status().nodes,
-    isChanging: async () => false,
+    checkEvents: async (events) => own?.control.checkEvents(events),
+    act: async (action) => own?.control.act(action),
+    nodes: async () => own?.control.nodes() ?? cluster.status().nodes,
+    isChanging: async () => own?.control.isChanging() ?? false,
     close: () => cluster.close().finally(discard),
   }
 }

@@ -6,7 +6,11 @@ import { withoutCredentials } from '../../../redis-client/address.js'
 import { optionError } from '../option-error.js'
 import type { Address, Connection, Target, TargetInput, TargetSettings } from './connection.js'
 
-export async function openTarget(input: TargetInput, settings: TargetSettings): Promise<Target> {
+export async function openTarget(
+  input: TargetInput,
+  settings: TargetSettings,
+  hasEvents = false,
+): Promise<Target> {
   const { prefix } = settings
   if (typeof input !== 'string') {
     const { openCluster, targetOfCluster } = await import('./in-process.js')
@@ -21,7 +25,7 @@ export async function openTarget(input: TargetInput, settings: TargetSettings): 
   }
   if (/^((redis|valkey)s?|unix):/.test(input))
     return (await import('./redis/open-redis.js')).openRedis(input, settings)
-  if (/^cache:/.test(input)) return (await import('./open-cache.js')).openCache(input)
+  if (/^cache:/.test(input)) return (await import('./open-cache.js')).openCache(input, hasEvents)
   if (input === 'empty:') return (await import('./empty.js')).emptyTarget
   const known =
     'redis://HOST:PORT, rediss://HOST:PORT, unix:///PATH, cluster: (a new cluster in this process), cache: (a new shared cache) and empty: (responds immediately)'

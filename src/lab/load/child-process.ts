@@ -1,0 +1,29 @@
+// Starts a process that the generator controls, and notices when it exits.
+
+import { type ChildProcess, fork } from 'node:child_process'
+import { RingspunError } from '../../base/errors.js'
+
+export interface Child {
+  readonly child: ChildProcess
+  /** Rejects when the process has exited, so that a call to it need not wait forever. */
+  readonly died: Promise<never>
+  stop(): Promise<void>
+}
+
+/** `name` says in an error message which process has failed. */
+export function startChild(program: URL, name: string): Child {
+  // The parent's flags may name a script to evaluate, or an inspector port that is taken.
+  const child = fork(program, { serialization: 'advanced', execArgv: [] })
+  const died = new Promise<never>((_, reject) => {
+    const fail = (reason: string): void => reject(new RingspunError('load-failed', `${name} ${reason}`))
+    child.on('error', ({ message }) => fail(`failed: ${message}`))
+    child.once('exit', (code, signal) => fail(`exited with ${signal ?? `code ${code}`}`))
+  })
+  const exited = died.catch(() => {})
+  const stop = (): Promise<void> => {
+    // The process ignores the other signals.
+    child.kill('SIGKILL')
+    return exited
+  }
+  return { child, died, stop }
+}
