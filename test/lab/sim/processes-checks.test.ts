@@ -4,6 +4,8 @@ import { describe, expect, it } from 'vitest'
 import { KeyFences } from '../../../dist/client/cache/store/key-fences.js'
 import { checkCalls } from '../../../dist/lab/sim/processes/check-calls.js'
 import { History } from '../../../dist/lab/sim/processes/history.js'
+import { createFacts } from '../../../dist/lab/sim/processes/workloads/cache/facts.js'
+import { KeyLayout } from '../../../dist/lab/sim/processes/workloads/cache/key-layout.js'
 import { checkCache } from '../../../dist/lab/sim/processes/workloads/cache-checks.js'
 
 const [ann, bob] = [0, 1].map(() => ({ thread: { isDead: false }, leftAt: Number.POSITIVE_INFINITY }))
@@ -24,7 +26,7 @@ function broken(calls, disturbances = [], options = {}, tierCalls = []) {
   history.tierCalls.push(...tierCalls)
   const checks = new Set()
   const fail = (check) => void checks.add(check)
-  const facts = { roomBytes: 1e6, tagOf() {}, bytes: new Map(), ttls: new Map(), loads: new Map() }
+  const facts = createFacts({ roomBytes: 1e6, settings: {}, layout: new KeyLayout(0) })
   checkCalls(history, { options }, fail)
   checkCache({ history, space: 'cache', fail }, facts)
   return [...checks]

@@ -4,72 +4,103 @@
 import { getOrInsert } from '../../../../base/maps.js'
 import type { Millis } from '../../../../base/units.js'
 import { KeyFences } from '../../../../client/cache/store/key-fences.js'
+import { declareConditions } from '../conditions.js'
 import { type Call, type Disturbance, nothing, recoveryMs } from '../history.js'
+import { type CacheFacts, isChange, loaderFailure, loaderMsMax } from './cache/facts.js'
+import { everyKey } from './cache/key-layout.js'
+import { oversizedBytes } from './cache/recorder.js'
+import { checkExisted, checkStats, checkUnstored } from './cache/result-checks.js'
+import { checkTier, checkTierWaits, isUnordered, orderOf, tierMsOfLoad } from './cache/tier-checks.js'
 import { checkRegister, precedes } from './register.js'
 import type { WorkloadContext } from './workload.js'
 
-/** The key under which a `clear` is recorded. */
-export const everyKey = '*'
+const count = declareConditions(
+  "a call received the result of another process's loader",
+  'a cache served an expired value',
+)
 
-export interface CacheFacts {
-  readonly isKept: boolean
-  /** Entries of this total size certainly fit. */
-  readonly roomBytes: number
-  readonly tagOf: (key: string) => string | undefined
-  /** The size of each value, by ID. */
-  readonly bytes: Map<number, number>
-  /** For how long the values with a `ttl` of their own may be served. */
-  readonly ttls: Map<number, Millis>
-  readonly loads: Map<Call, { readonly caller: Call; readonly fails: boolean; readonly returnedAt: Millis }>
-}
-
-export const loaderMsMax: Millis = 400
 /** Outside of faults, a call waits for its own loader, for two others, and for little else. */
 const calmMsMax: Millis = 3 * loaderMsMax + 1_000
 /** The default `ttl`, less its jitter. */
 const freshMsMin: Millis = 54_000
 const expirySlackMs: Millis = 50
+/** Outside of faults, a call has found the load that it waits for within this time. */
+const joiningMsMax: Millis = 100
 const entryOverheadBytes = 200
 
 export function checkCache(context: WorkloadContext, facts: CacheFacts): void {
   const { history, space, fail } = context
   const byKey = history.byKey(space)
-  const removals = (key: string | undefined) =>
-    byKey.get(key ?? '')?.filter(({ writes }) => writes === nothing) ?? []
-  const clears = removals(everyKey)
+  const removals = (key: string) => byKey.get(key)?.filter(({ writes }) => writes === nothing) ?? []
+  const clears = [...byKey.keys()].filter((key) => key.endsWith(everyKey)).flatMap(removals)
   const hasRoom = bytesAtMost(byKey, facts) < facts.roomBytes
   const losses = history.disturbances.filter((each) => mayLoseEntries(each, context, facts, clears))
-  const collisionsOf = findCollisions(context)
+  const collisionsOf = findCollisions(context, facts)
+  const inOrder = orderOf(history, facts)
+  const slowMs = calmMsMax + 3 * tierMsOfLoad(facts.tier)
   for (const [key, own] of byKey) {
-    const calls = [...own, ...removals(facts.tagOf(key)), ...clears].sort((a, b) => a.start - b.start)
-    checkRegister(calls, { isCache: true, mustSee: () => true }, fail)
+    const invalidations = facts.layout.groupsOf(key).flatMap(removals)
+    const calls = [...own, ...invalidations].sort((a, b) => a.start - b.start).map(inOrder)
+    checkOrder(calls, context, facts)
     checkExpiry(own, context, facts)
     if (hasRoom) checkRetention([...calls, ...collisionsOf(key)], losses, context, facts)
-    checkSingleFlight(calls, context, facts)
-    const slow = own.find((call) => isSlow(call) && history.isCalm(call))
+    checkSingleFlight(calls, hasRoom, context, facts)
+    checkExisted(calls, context, facts)
+    checkUnstored(own, context, facts)
+    checkTier(key, calls, context, facts)
+    const slow = own.find((call) => isSlow(call, slowMs) && history.isCalm(call))
     if (slow !== undefined) fail('a read of a cache waits without a reason', slow)
   }
+  checkTierWaits(context, facts)
+  checkStats(context, facts)
+}
+
+/** Returns for how long after it has expired a value may be returned by this read. */
+function spareMsOf(read: Call, { settings, freshPeeks }: CacheFacts): Millis {
+  const { stale = 0, grace = 0 } = settings
+  if (freshPeeks.has(read)) return 0
+  return /^(get|getMany|has)$/.test(read.name) ? stale : Math.max(stale, grace)
+}
+
+/** No read returns a replaced or removed value, nor a stale one as if it were fresh. */
+function checkOrder(calls: readonly Call[], { fail }: WorkloadContext, facts: CacheFacts): void {
+  const isBuffered = facts.tier?.profile.behindMs !== undefined
+  const mustSee = (read: Call, write: Call) =>
+    !(isBuffered && read.name === 'readTier' && write.name === 'set')
+  checkRegister(calls, { isCache: true, mustSee }, fail)
+  if (!calls.some(({ name }) => name === 'markStale')) return
+  const strict = calls
+    .filter((call) => call.found === undefined || call.name === 'readTier' || spareMsOf(call, facts) === 0)
+    .map((call) => (call.name === 'markStale' ? { ...call, name: 'invalidate' } : call))
+  checkRegister(strict, { isCache: true, mustSee }, fail)
 }
 
 /**
  * A change that its node cannot confirm voids the other keys in its slot, as docs/reference/limits.md says.
- * Returns the changes that may have done so to a key, as removals.
+ * Returns the changes that may have done so to a key, as removals. A memoized call may have any slot.
  */
-function findCollisions({ history, space }: WorkloadContext): (key: string) => Call[] {
+function findCollisions(
+  { history, space }: WorkloadContext,
+  { layout }: CacheFacts,
+): (key: string) => Call[] {
   const fences = new KeyFences(space)
-  const bySlot = new Map<number, Call[]>()
+  const slotOf = (key: string) => {
+    const stored = layout.storedKeyOf(key)
+    return stored === undefined ? undefined : fences.slotOf(stored)
+  }
+  const bySlot = new Map<number | undefined, Call[]>()
   for (const call of history.calls)
     if (call.space === space && call.writes !== undefined && !history.isCalm(call))
-      getOrInsert(bySlot, fences.slotOf(call.key), () => []).push({
-        ...call,
-        name: 'delete',
-        writes: nothing,
-      })
-  return (key) => bySlot.get(fences.slotOf(key))?.filter((call) => call.key !== key) ?? []
+      getOrInsert(bySlot, slotOf(call.key), () => []).push({ ...call, name: 'delete', writes: nothing })
+  return (key) => {
+    const slot = slotOf(key)
+    const lists = slot === undefined ? [...bySlot.values()] : [bySlot.get(slot), bySlot.get(undefined)]
+    return lists.flatMap((calls) => calls?.filter((call) => call.key !== key) ?? [])
+  }
 }
 
-function isSlow({ writes, outcome, startedAt, endedAt }: Call): boolean {
-  return writes === undefined && outcome !== 'open' && endedAt - startedAt > calmMsMax
+function isSlow({ writes, outcome, startedAt, endedAt }: Call, msMax: Millis): boolean {
+  return writes === undefined && outcome !== 'open' && endedAt - startedAt > msMax
 }
 
 /** Only live entries count, so each key counts once, and a key that was only deleted not at all. */
@@ -81,10 +112,13 @@ function bytesAtMost(byKey: ReadonlyMap<string, readonly Call[]>, { bytes }: Cac
 function mayLoseEntries(
   { kind, from, until }: Disturbance,
   { history }: WorkloadContext,
-  { isKept }: CacheFacts,
+  { settings, tier }: CacheFacts,
   clears: readonly Call[],
 ): boolean {
-  if (isKept) return false
+  // All entries become stale if no thread was watching the tier, or a kept cache has restarted.
+  if (tier !== undefined && /^(kill-holder|hand-over|upgrade|kill-client|close-client)$/.test(kind))
+    return true
+  if (settings.keep === 'restart') return false
   // The two releases may have different memory layouts.
   if (kind === 'upgrade') return true
   if (kind !== 'kill-holder' && kind !== 'hand-over') return false
@@ -97,62 +131,120 @@ function mayLoseEntries(
   return !isKeeper || others.length > 0 || (isCrash && clears.some(({ startedAt }) => startedAt < until))
 }
 
-function checkExpiry(calls: readonly Call[], { fail }: WorkloadContext, { ttls }: CacheFacts): void {
+function checkExpiry(calls: readonly Call[], { history, fail }: WorkloadContext, facts: CacheFacts): void {
   for (const read of calls) {
     const id = read.found?.[0] ?? nothing
-    const ttl = ttls.get(id)
+    const ttl = read.name === 'readTier' ? undefined : facts.ttls.get(id)
     const write = ttl === undefined ? undefined : calls.find(({ writes }) => writes === id)
-    if (write?.outcome === 'ok' && read.startedAt > write.endedAt + (ttl ?? 0) + expirySlackMs)
-      fail('a cache returns an expired value', write, read)
+    if (write?.outcome !== 'ok') continue
+    const expiredMs = read.startedAt - write.endedAt - (ttl ?? 0) - expirySlackMs
+    if (expiredMs > spareMsOf(read, facts)) fail('a cache returns an expired value', write, read)
+    else if (expiredMs > 0) count(history, 'a cache served an expired value')
   }
 }
 
-/** Checks the misses outside of faults. Beside a fault, a read may miss, and a `set` may only remove. */
+/**
+ * Returns for how long after its expiry a value would have prevented this call's result, or undefined if that
+ * result is no miss. `hasLoaded` is true if the call has returned the value of its own loader.
+ */
+function missOf(call: Call, hasLoaded: boolean, { settings, existed }: CacheFacts): Millis | undefined {
+  const { stale = 0, grace = 0 } = settings
+  if (/^(peek|readTier|reload|bypass)$/.test(call.name)) return undefined
+  if (call.name === 'getOrSet' && call.error?.message === loaderFailure) return Math.max(stale, grace)
+  return hasLoaded || call.found?.[0] === nothing || existed.get(call) === false ? stale : undefined
+}
+
+/**
+ * Checks the misses outside of faults, including a `delete` that reports no value. Beside a fault, a read may
+ * miss, and a `set` may only remove.
+ */
 function checkRetention(
   calls: readonly Call[],
   losses: readonly Disturbance[],
   { history, fail }: WorkloadContext,
-  { loads, ttls }: CacheFacts,
+  facts: CacheFacts,
 ): void {
-  const loadedBy = new Map<Call, number>()
+  const { loads, ttls } = facts
+  const loadedBy = new Map<Call, boolean>()
   for (const call of calls) {
     const load = loads.get(call)
-    if (load !== undefined && load.caller.found?.[0] === call.writes) loadedBy.set(load.caller, call.start)
+    if (load !== undefined && load.caller.found?.[0] === call.writes) loadedBy.set(load.caller, load.isStored)
   }
-  const isSure = (call: Call) => call.outcome === 'ok' && history.isCalm(call)
-  const stores = (call: Call) =>
-    (loadedBy.has(call) || (call.name === 'set' && !ttls.has(call.writes ?? nothing))) && isSure(call)
-  const [stored, removals]: [Call[], Call[]] = [[], []]
+  const isSure = (call: Call) => call.outcome === 'ok' && history.isCalm(call) && !isUnordered(call)
+  const stores = (call: Call) => (loadedBy.get(call) || call.name === 'set') && isSure(call)
+  const [stored, removals, expiries]: [Call[], Call[], Call[]] = [[], [], []]
   for (const call of calls) {
-    if (stores(call)) stored.unshift(call)
-    else if (call.writes !== undefined && call.name !== 'load') removals.push(call)
+    const isStored = stores(call)
+    if (isStored) stored.unshift(call)
+    if ((isStored && ttls.has(call.writes ?? nothing)) || call.name === 'markStale') expiries.push(call)
+    else if (!isStored && isChange(call) && call.outcome !== 'refused') removals.push(call)
   }
   for (const read of calls) {
-    const isMiss = loadedBy.has(read) || (read.found?.[0] === nothing && read.name !== 'peek')
-    const write = isMiss ? stored.find(({ end }) => end < read.start) : undefined
-    if (write === undefined || !history.isCalm(read) || read.endedAt > write.startedAt + freshMsMin) continue
+    const spareMs = missOf(read, loadedBy.has(read), facts)
+    if (spareMs === undefined || !history.isCalm(read)) continue
+    const isDelete = read.name === 'delete'
+    const write = stored.find(
+      (call) => call.end < read.start || (isDelete && call.name === 'set' && precedes(call, read)),
+    )
+    if (write === undefined || read.endedAt > write.startedAt + freshMsMin) continue
+    const isSet = write.name === 'set'
     const isBefore = (call: Call) =>
-      write.name === 'set' ? precedes(call, write) : call.outcome === 'ok' && call.end < write.start
-    // A `set` revokes a load before it has stored its own value.
-    const rivals =
-      write.name === 'set' ? removals : [...removals, ...stored.filter(({ name }) => name === 'set')]
-    if (rivals.some((call) => call.start < read.end && !isBefore(call))) continue
+      isSet ? precedes(call, write) : call.outcome === 'ok' && call.end < write.start
+    const isAfter = (call: Call) =>
+      call.start >= read.end || call === read || (isDelete && call.key === read.key && precedes(read, call))
+    const rivals = [
+      ...removals,
+      ...expiries.filter(({ startedAt }) => read.endedAt > startedAt + spareMs - expirySlackMs),
+      // A `set` revokes a load before it has stored its own value. An invalidated load need not store one.
+      ...(isSet ? [] : [...expiries, ...stored.filter(({ name }) => name === 'set')]),
+    ]
+    if (rivals.some((call) => !isAfter(call) && !isBefore(call))) continue
     if (losses.some(({ from }) => from > write.startedAt && from < read.endedAt)) continue
-    fail('a cache loses an entry without a reason', write, read)
+    fail(
+      isDelete ? 'a delete does not report the value' : 'a cache loses an entry without a reason',
+      write,
+      read,
+    )
   }
 }
 
-/** A write revokes a load, after which another one may start. */
-function checkSingleFlight(calls: readonly Call[], context: WorkloadContext, { loads }: CacheFacts): void {
-  const writes = calls.filter(({ writes, name }) => writes !== undefined && name !== 'load')
-  const all = calls.filter((call) => loads.has(call))
-  for (const [at, second] of all.entries()) {
-    const first = all[at - 1]
-    const load = first && loads.get(first)
-    if (first === undefined || load === undefined || load.returnedAt <= second.startedAt) continue
-    if (context.history.during(load.caller.startedAt, second.startedAt).length > 0) continue
+/**
+ * A key has one loader at a time, and a call that waits for a loader receives its result instead of running
+ * the next one. A write revokes a load, after which another one may start.
+ */
+function checkSingleFlight(
+  calls: readonly Call[],
+  hasRoom: boolean,
+  { history, fail }: WorkloadContext,
+  { loads, bytes }: CacheFacts,
+): void {
+  const writes = calls.filter(isChange)
+  const all = calls.filter((call) => loads.has(call) && loads.get(call)?.caller.name !== 'bypass')
+  for (const [at, first] of all.entries()) {
+    const [load, second] = [loads.get(first), all[at + 1]]
+    if (
+      calls.some(
+        ({ found, client, start }) =>
+          found?.[0] === first.writes && client !== first.client && start < first.start,
+      )
+    )
+      count(history, "a call received the result of another process's loader")
+    if (load === undefined || second === undefined || load.isAborted) continue
+    const { caller } = loads.get(second) ?? load
+    const overlaps = load.returnedAt > second.startedAt
+    const hasWaited = caller.startedAt < load.returnedAt - joiningMsMax && caller.end > second.start
+    // A value that fits may be evicted before the waiting call has read it.
+    const isShared = hasRoom || bytes.get(first.writes ?? nothing) === oversizedBytes
+    if (!overlaps && !(hasWaited && isShared && caller.name !== 'reload')) continue
+    const since = overlaps || load.caller.start < caller.start ? load.caller : caller
+    if (history.during(since.startedAt, second.startedAt).length > 0) continue
     const mayRevoke = ({ start, end, outcome }: Call) =>
-      start < second.start && (end > load.caller.start || outcome !== 'ok')
-    if (!writes.some(mayRevoke)) context.fail('two loaders run for one key', first, second)
+      start < second.start && (end > since.start || outcome !== 'ok')
+    if (writes.some(mayRevoke)) continue
+    fail(
+      overlaps ? 'two loaders run for one key' : 'a waiting call runs its loader after another',
+      first,
+      second,
+    )
   }
 }
