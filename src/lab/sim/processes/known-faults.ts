@@ -43,7 +43,7 @@ function isSocketChange({ client, extraMs }: Call): boolean {
 export const knownFaults: readonly KnownFault[] = [
   {
     name: 'A socket client keeps the values of failed changes that it has sent to a hung holder.',
-    seed: 1_000_314,
+    seed: 1_000_201,
     checks: ['a queue holds the values of calls that have ended'],
     matches: ({ text }) => text.endsWith('RelayedCalls.sent'),
   },

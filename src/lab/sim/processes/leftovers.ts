@@ -54,12 +54,12 @@ export function watchLeftovers(client: Client, history: History, fail: Fail): vo
   })
 }
 
-/** Returns the number of values in each place. */
-function heldValues(objects: readonly Reached[]): Map<string, number> {
+/** Returns the number of values in each place, the largest first. */
+function heldValues(objects: readonly Reached[]): [place: string, count: number][] {
   const counts = new Map<string, number>()
   for (const place of objects.filter(({ object }) => isValue(object)).map(placeOf))
     if (!place.includes(valueCache)) counts.set(place, (counts.get(place) ?? 0) + 1)
-  return counts
+  return [...counts].sort((a, b) => b[1] - a[1])
 }
 
 function isValue(object: object): boolean {

@@ -59,6 +59,8 @@ export interface ProcessesOutcome {
 const ownBuild = fileURLToPath(new URL('../../..', import.meta.url))
 /** Longer than any call may take. */
 const phaseMsMax: Millis = 140_000
+/** `close()` waits this long for calls that make no progress, such as those of a silent tier. */
+const closeSilenceMs: Millis = 10_000
 /** After `close()`, a process gets this long to release its last handles. */
 const exitMs: Millis = 50
 const scheduleStride = 1_000_003
@@ -160,10 +162,15 @@ class Run {
     // The first client may own the nodes to which the others are attached.
     for (const client of clients.reverse()) {
       client.leftAt = system.now
+      const isInTier = history.tierCalls.some((call) => call.client === client && call.until > system.now)
+      const request = {
+        space: 'cluster',
+        name: 'close',
+        key: '',
+        extraMs: isInTier ? closeSilenceMs : undefined,
+      }
       this.launch(client, async () => {
-        await history.record(client, { space: 'cluster', name: 'close', key: '' }, () =>
-          client.cluster.close(),
-        )
+        await history.record(client, request, () => client.cluster.close())
         await client.thread.sleep(exitMs)
         client.thread.exit()
       })
