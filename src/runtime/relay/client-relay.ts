@@ -102,6 +102,7 @@ export class ClientRelay {
     this.leases = new RelayedLeases(
       (ask) => this.askAboutLease(ask),
       (lease) => post({ type: 'relay-release', lease }),
+      start.checksLeases === true,
     )
     if (!start.isPortable && options.routing === 'client')
       this.calls = new RelayedCalls(this.leases, (message) => this.postRequests(message))
@@ -249,7 +250,7 @@ export class ClientRelay {
     if (ask.type === 'wait' || ask.type === 'forbid-storing') return replied
     const reply = await within(replied, { ms: holderMsMax })
     if (reply === undefined && ask.type === 'take')
-      void replied.then((lease) => typeof lease === 'object' && lease.isOwn && this.leases.release(lease))
+      void (replied as Promise<Lease | undefined>).then((lease) => lease?.isOwn && this.leases.release(lease))
     return reply
   }
 

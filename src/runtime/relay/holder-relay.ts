@@ -22,6 +22,7 @@ import type { Switchboard } from '../threads/port-router.js'
 import { type SharedState, wireBetween } from '../threads/shared-state.js'
 import { Transport } from '../threads/transport.js'
 import { takeParts } from './counter-parts.js'
+import { checkLeases } from './lease-checks.js'
 import { positionsOf, skipAll } from './mailbox-ends.js'
 import { MailboxRelay } from './mailbox-relay.js'
 import type {
@@ -141,6 +142,7 @@ export class HolderRelay {
       ...this.takeCounters(),
       process: this.invalidations.processOf(drawn),
       changeFile: this.options.changeFile && basename(this.options.changeFile.path),
+      checksLeases: true,
     }
     this.sleep()
     return start
@@ -326,6 +328,8 @@ export class HolderRelay {
         return
       case 'begin-storing':
         return reply(leases.beginStoring(ask.lease, ask.msMax, ask.stallMs))
+      case 'check-leases':
+        return reply(checkLeases(leases, ask))
       case 'renew':
         leases.renew(ask.lease, ask.stallMs)
         return reply()

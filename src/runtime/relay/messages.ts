@@ -78,6 +78,8 @@ export interface RelayStart {
   readonly process: string
   /** The name of the client's change file in DIR/processes, if it has one. */
   readonly changeFile?: string | undefined
+  /** Set by a holder that knows the request `check-leases`. */
+  readonly checksLeases?: boolean
 }
 
 /** Only processes with the same memory layout exchange this message. */
@@ -92,13 +94,23 @@ export interface RelayCalls {
   readonly bytes: Uint8Array
 }
 
-export type Reply = Lease | boolean | number | undefined
+export type Reply = Lease | boolean | number | Uint8Array | undefined
 
 export type MemoryUses = readonly (readonly [bucket: string, use: PoolUse])[]
+
+/** Renews and polls many leases (lease-checks.ts). */
+export interface CheckLeases {
+  readonly type: 'check-leases'
+  readonly renewals: Uint32Array
+  readonly stallsMs: Float64Array
+  readonly polls: Uint32Array
+}
 
 /** A client's request to the tables that it cannot access directly. */
 export type Ask =
   | { readonly type: 'take'; readonly key: LeaseKey; readonly msMax: Millis; readonly stallMs?: Millis }
+  | CheckLeases
+  /** These two take the place of `check-leases` if either side is older than 0.9.0. */
   | { readonly type: 'renew'; readonly lease: Lease; readonly stallMs: Millis }
   | { readonly type: 'revoke-if-stalled'; readonly lease: Lease }
   | { readonly type: 'wait'; readonly lease: Lease }

@@ -7,6 +7,7 @@
 import { onAbort } from '../../base/abort.js'
 import type { Millis } from '../../base/units.js'
 import type { Lease, LeaseKey } from '../threads/leases.js'
+import { LeaseChecks } from './lease-checks.js'
 import { type Ask, idOf, type Reply } from './messages.js'
 
 export class RelayedLeases {
@@ -15,12 +16,17 @@ export class RelayedLeases {
   private readonly gone = new Set<number>()
   /** Callbacks that cancel this thread's pending waits. */
   private readonly waits = new Set<() => void>()
+  /** Undefined if the holder is of an earlier release, and needs a request for each lease. */
+  private readonly checks: LeaseChecks | undefined
 
   /** `ask` returns undefined once the holder process is gone. Values are then loaded but not cached. */
   constructor(
     private readonly ask: (ask: Ask) => Promise<Reply>,
     private readonly sendRelease: (lease: Lease) => void,
-  ) {}
+    holderChecksLeases: boolean,
+  ) {
+    this.checks = holderChecksLeases ? new LeaseChecks(ask) : undefined
+  }
 
   async take(key: LeaseKey, msMax: Millis, stallMs = msMax): Promise<Lease | undefined> {
     return (await this.ask({ type: 'take', key, msMax, stallMs })) as Lease | undefined
@@ -44,19 +50,28 @@ export class RelayedLeases {
     return this.valid.has(idOf(lease))
   }
 
+  /** Tells what the last `revokeIfStalled` has found. Undefined if the holder does not report it. */
+  isStoring(lease: Lease): boolean | undefined {
+    return this.checks?.storing.has(lease)
+  }
+
   async isAwaited(lease: Lease): Promise<boolean> {
     return (await this.ask({ type: 'is-awaited', lease })) === true
   }
 
   renew(lease: Lease, stallMs: Millis): void {
-    void this.ask({ type: 'renew', lease, stallMs })
+    if (this.checks === undefined) void this.ask({ type: 'renew', lease, stallMs })
+    else this.checks.renew(lease, stallMs)
   }
 
-  async revokeIfStalled(lease: Lease): Promise<boolean> {
-    return (await this.ask({ type: 'revoke-if-stalled', lease })) === true
+  /** Calls `onStalled` in place of returning true. */
+  revokeIfStalled(lease: Lease, onStalled: () => void): void {
+    if (this.checks !== undefined) this.checks.poll(lease, onStalled)
+    else void this.ask({ type: 'revoke-if-stalled', lease }).then((isStalled) => isStalled && onStalled())
   }
 
   async beginStoring(lease: Lease, msMax: Millis, stallMs: Millis): Promise<boolean> {
+    this.checks?.cancelRenewal(lease)
     return (await this.ask({ type: 'begin-storing', lease, msMax, stallMs })) === true
   }
 

@@ -2,7 +2,7 @@
 //
 // Invariant: a change is detected by the first `take` after it. Changes are collected after a response's
 // frames and applied before them, so the client evaluates the response just as a thread with shared memory
-// would.
+// would. The end of a lease may be detected later (`changedLeases`).
 
 import type { NodeId } from '../../base/units.js'
 import { threadsMax } from '../../core/protocol/address.js'
@@ -13,6 +13,7 @@ import { Invalidations, KnownInvalidations, legacySlot } from '../shared/invalid
 import { LockTable } from '../shared/lock-table.js'
 import { SnapshotTable } from '../shared/snapshot-table.js'
 import type { StatusTable } from '../shared/status-table.js'
+import { queueMicrotask } from '../threads/clock.js'
 import type { Lease, Leases } from '../threads/leases.js'
 import type { SharedState } from '../threads/shared-state.js'
 import { changedParts } from './counter-parts.js'
@@ -44,6 +45,8 @@ export class TableWatch {
   /** The client's own leases move here after one check. A batch has too many to check at every response. */
   private readonly ownLeases = new Map<number, Lease>()
   private revocations = 0
+  /** True from a check of the leases until the end of the callback, which may answer many requests. */
+  private hasCheckedLeases = false
 
   constructor(
     shared: SharedState,
@@ -155,9 +158,19 @@ export class TableWatch {
     return { clockMovedMs }
   }
 
+  /**
+   * A response must report the leases that ended before its request arrived, or that an earlier request has
+   * revoked. One check therefore serves all requests that arrived together, unless a lease was revoked.
+   */
   private changedLeases(): TableChanges | undefined {
     const { leases, validLeases, ownLeases } = this
     const { revocations } = leases
+    if (revocations === this.revocations && (this.hasCheckedLeases || validLeases.size === 0))
+      return undefined
+    this.hasCheckedLeases = true
+    queueMicrotask(() => {
+      this.hasCheckedLeases = false
+    })
     const endedLeases: number[] = []
     for (const watched of revocations === this.revocations ? [validLeases] : [ownLeases, validLeases]) {
       for (const [id, lease] of watched) {

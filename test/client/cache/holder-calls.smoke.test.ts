@@ -23,7 +23,7 @@ async function open(options = {}, clusterOptions = {}) {
   const sentBy = async (calls: () => Promise<unknown>) => {
     post.mockClear()
     await calls()
-    const isBackground = ({ type, ask }) => type === 'relay-counters' || ask?.type === 'renew'
+    const isBackground = ({ type, ask }) => type === 'relay-counters' || ask?.type === 'check-leases'
     return post.mock.calls.flatMap(([message]) => (isBackground(message) ? [] : message.type))
   }
   return { cluster, client, port, cache, sentBy }
@@ -205,6 +205,23 @@ test('beside a hung node, a memory-only cache still shares loads, and finds many
   const wait = vi.spyOn(leases, 'wait')
   const loaded = own.getOrSet('a', () => vi.waitUntil(() => wait.mock.calls.length > 0, { interval: 1 }))
   expect(await Promise.all([cache.getOrSet('a', () => 'again'), loaded])).toEqual([true, true])
+})
+
+test('one message renews all leases of a client, and polls all those for which it waits', async () => {
+  const { cluster, port, cache } = await open()
+  const post = vi.mocked(port.postMessage)
+  const sizes = () =>
+    post.mock.calls.flatMap(([{ ask }]) =>
+      ask?.stallsMs ? [[ask.stallsMs.length, ask.polls.length / 2]] : [],
+    )
+  const checked = vi.waitFor(() => expect(sizes()).toContainEqual([30, 20]), { timeout: 10_000 })
+  const load = (each: typeof cache, value: string) => (key: string) =>
+    each.getOrSet(key, () => checked.then(() => value))
+  const others = keysOf(20).map(load(cluster.cache('pages'), 'other'))
+  const values = await Promise.all(keysOf(50).map(load(cache, 'own')))
+  expect(values).toEqual([...(await Promise.all(others)), ...Array(30).fill('own')])
+  const asks = post.mock.calls.map(([{ ask }]) => ask?.type)
+  expect(asks.filter((type) => type === 'renew' || type === 'revoke-if-stalled')).toEqual([])
 })
 
 test('a client whose calls are malformed loses only its own connection', async () => {

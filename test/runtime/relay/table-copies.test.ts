@@ -2,7 +2,7 @@
 // must equal the originals.
 
 import fc from 'fast-check'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { limits } from '../../../dist/base/limits.js'
 import { createRing } from '../../../dist/core/ring/ring.js'
 import { noBytes } from '../../../dist/runtime/relay/call-codec.js'
@@ -176,6 +176,19 @@ test('a relayed client learns that its lease is no longer valid', () => {
   void tables.leases.forbidStoring(key)
   relay.receive({ type: 'relay-news', news: watch.take(), frames: undefined })
   expect(relay.leases.isValid(lease)).toBe(false)
+  relay.close()
+})
+
+test('the leases for which a client waits are checked once for the requests that arrive together', async () => {
+  const { watch, relay, tables } = startTables()
+  const lease = tables.leases.take({ low: 1, high: 2 }, 60_000)
+  watch.watchLease({ ...lease, isOwn: false })
+  const isValid = vi.spyOn(tables.leases, 'isValid')
+  for (let request = 0; request < 10; request++) watch.take()
+  expect(isValid).toHaveBeenCalledTimes(1)
+  tables.leases.release(lease)
+  await Promise.resolve()
+  expect(watch.take()?.endedLeases).toHaveLength(1)
   relay.close()
 })
 

@@ -13,7 +13,7 @@
 
 import { RingspunError } from '../../../base/errors.js'
 import type { Millis } from '../../../base/units.js'
-import { cacheWall, clearInterval, now } from '../../../runtime/threads/clock.js'
+import { cacheWall, now } from '../../../runtime/threads/clock.js'
 import type { Lease } from '../../../runtime/threads/leases.js'
 import { within } from '../../../runtime/threads/within.js'
 import { loadEnded } from '../../cluster/diagnostics.js'
@@ -33,7 +33,7 @@ import {
   type LeaseEnd,
   outwaitLease,
   overdueMs,
-  startHeartbeat,
+  startRenewing,
   storingStallMs,
 } from './lease-heartbeat.js'
 import type { LoadBatch, SuspendedLoad } from './load-batch.js'
@@ -117,7 +117,7 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
   private isClassified = false
   private hasTimers = false
   private isReleased = false
-  private heartbeat: NodeJS.Timeout | undefined
+  private stopRenewing: (() => void) | undefined
 
   /** A `refresh` runs in the background. A `retry` is for a call that the statistics have already counted. */
   constructor(
@@ -237,7 +237,7 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
       context.tables.leases.renew(lease, this.stallMs())
     this.hasTimers = true
     if (lease !== undefined && !this.isReleased)
-      this.heartbeat ??= startHeartbeat(context.tables.leases, lease, this, this.allowanceMs)
+      this.stopRenewing ??= startRenewing(context.tables, lease, this, this.allowanceMs)
     if (phase.name !== 'loading') return
     const timedOut = () => this.cancel(loaderTimeout(context.name, this.request.loaderKey, phase.ms))
     phase.run.limit(Math.max(0, Math.ceil(phase.dueAt - now())), timedOut)
@@ -342,8 +342,8 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
     // The holder writes to the front for a socket client, which needs no node.
     const isStoredByHolder =
       entries.holder !== undefined && entries.valuePath.bucket.properties.durability === 'memory'
-    const node = isStoredByHolder ? holder : entries.nodeOf(this.request.key)
-    if (tables.breaker.isOpen(node) && !entries.usesFront) return 'stuck'
+    const node = entries.nodeOf(this.request.key)
+    if (tables.breaker.isOpen(node) && !entries.usesFront && !isStoredByHolder) return 'stuck'
     this.classify('joined')
     // Watching a lease takes timers and signals, so a batch does it for one window at a time.
     const awaited = this.batch && waiters.untilFirstWait()
@@ -384,7 +384,7 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
     if (lease === undefined) return
     this.isReleased = true
     if (this.isLingering) this.finish()
-    if (this.heartbeat !== undefined) clearInterval(this.heartbeat)
+    this.stopRenewing?.()
     this.context.ownTier()?.endRead(this.request.text, lease)
     this.context.tables.leases.release(lease)
   }

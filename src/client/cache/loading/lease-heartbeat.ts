@@ -6,11 +6,11 @@
 
 import { onAbort } from '../../../base/abort.js'
 import type { Millis, NodeId } from '../../../base/units.js'
-import { clearInterval, setInterval } from '../../../runtime/threads/clock.js'
 import { type Lease, Leases } from '../../../runtime/threads/leases.js'
+import { holder } from '../thread/circuit-breaker.js'
+import { heartbeatMs } from '../thread/heartbeat.js'
 import type { CacheTables } from '../thread/tables.js'
 
-const heartbeatMs: Millis = 250
 /** A lease is stalled after this long without a renewal, if no call in its own thread waits for the load. */
 export const backgroundStallMs: Millis = 1_000
 /** A thread with a waiting call is more likely to be computing than idle. */
@@ -23,19 +23,21 @@ export const overdueMs: Millis = 500
 
 export type LeaseEnd = 'ended' | 'stalled' | 'stuck'
 
-type AnyLeases = CacheTables['leases']
-
 /**
- * Renews a lease until the timer is cleared. `allowanceMs` is the part of `stallMs` that a batch has added.
+ * Renews a lease until the returned function is called. `allowanceMs` is the part of `stallMs` that a batch
+ * has added, which lets its many leases skip heartbeats.
  */
-export function startHeartbeat(
-  leases: AnyLeases,
+export function startRenewing(
+  { leases, heartbeat }: CacheTables,
   lease: Lease,
   load: { stallMs(): Millis },
   allowanceMs: Millis,
-): NodeJS.Timeout {
-  const everyMs = heartbeatMs + Math.floor(allowanceMs / 4)
-  return setInterval(() => leases.renew(lease, load.stallMs()), everyMs).unref()
+): () => void {
+  const period = 1 + Math.floor(allowanceMs / 4 / heartbeatMs)
+  let beats = 0
+  return heartbeat.add(() => {
+    if (++beats % period === 0) leases.renew(lease, load.stallMs())
+  })
 }
 
 /**
@@ -52,25 +54,32 @@ export async function outwaitLease(
   signal.throwIfAborted()
   const { leases, breaker } = tables
   const wait = new AbortController()
-  const check = async () => {
-    // A running loader may outlast the outage. A socket client cannot tell whether it is still running.
-    const isStuck =
-      leases instanceof Leases
-        ? leases.isStoring(lease) && (breaker.isOpen(node) || tables.isSlow(node))
-        : breaker.isOpen(node)
-    if (isStuck) wait.abort('stuck')
-    else if (isNeeded() && (await leases.revokeIfStalled(lease))) wait.abort('stalled')
+  const stalled = () => wait.abort('stalled')
+  const check = () => {
+    if (isStuck(tables, lease, node)) return wait.abort('stuck')
+    if (!isNeeded()) return
+    if (!(leases instanceof Leases)) leases.revokeIfStalled(lease, stalled)
+    else if (leases.revokeIfStalled(lease)) stalled()
   }
   const unsubscribe = onAbort(signal, () => wait.abort())
-  const timer = setInterval(check, heartbeatMs)
+  const stopChecking = tables.heartbeat.add(check, true)
   // The call that has started the load has not joined it yet.
   void Promise.resolve().then(check)
   // Between holders, the other thread cannot store its result.
   const unwatch = breaker.watch(node, () => tables.isDetached && wait.abort('stuck'))
   await leases.wait(lease, wait.signal)
   unwatch()
-  clearInterval(timer)
+  stopChecking()
   unsubscribe()
   signal.throwIfAborted()
   return wait.signal.aborted ? wait.signal.reason : 'ended'
+}
+
+/** A loader that is still running may outlast the outage of its node. */
+function isStuck(tables: CacheTables, lease: Lease, node: NodeId): boolean {
+  const { leases, breaker } = tables
+  if (breaker.isOpen(holder)) return true
+  const isStoring = leases.isStoring(lease)
+  if (isStoring === undefined) return breaker.isOpen(node)
+  return isStoring && (breaker.isOpen(node) || tables.isSlow(node))
 }

@@ -5,7 +5,7 @@
 
 import { RingspunError } from '../../../base/errors.js'
 import type { Millis } from '../../../base/units.js'
-import { cacheWall, clearInterval, now } from '../../../runtime/threads/clock.js'
+import { cacheWall, now } from '../../../runtime/threads/clock.js'
 import type { Lease } from '../../../runtime/threads/leases.js'
 import { within } from '../../../runtime/threads/within.js'
 import type { KeyInput } from '../../api/api.js'
@@ -14,7 +14,7 @@ import { tierFailed } from '../../cluster/diagnostics.js'
 import { keptFrom, type TierLink } from '../tier/tier-link.js'
 import { storeWaitMsMax } from './batch-stores.js'
 import { type CacheContext, isUsable, stateOf } from './context.js'
-import { foregroundStallMs, startHeartbeat, storingStallMs } from './lease-heartbeat.js'
+import { foregroundStallMs, startRenewing, storingStallMs } from './lease-heartbeat.js'
 import { successOf } from './loaded-entry.js'
 import { type LoadSuccess, storeOutcome } from './outcome.js'
 
@@ -36,10 +36,10 @@ export async function getFromTier<T>(
     contestedMisses.delete(key.text)
   }
   const lease = await tables.takeLease(key.leaseKey, foregroundStallMs)
-  let heartbeat: NodeJS.Timeout | undefined
+  let stopRenewing: (() => void) | undefined
   const release = () => {
     if (!lease?.isOwn) return
-    clearInterval(heartbeat)
+    stopRenewing?.()
     tier.endRead(key.text, lease)
     tables.leases.release(lease)
   }
@@ -57,7 +57,7 @@ export async function getFromTier<T>(
       return entries.valueOf(local) as T
     if (found.type === 'value') return found.value
     if (lease?.isOwn) {
-      heartbeat = startHeartbeat(tables.leases, lease, { stallMs: () => storingStallMs }, 0)
+      stopRenewing = startRenewing(tables, lease, { stallMs: () => storingStallMs }, 0)
       storing = storeOutcome(context, key, lease, found, { stallMs: storingStallMs }).then(release, release)
       await within(storing, { ms: storeWaitMsMax })
     }

@@ -16,6 +16,7 @@ import { pollUntil } from '../../../runtime/threads/poll-until.js'
 import type { SharedState } from '../../../runtime/threads/shared-state.js'
 import { CacheCalls } from './calls.js'
 import { type CircuitBreaker, holder } from './circuit-breaker.js'
+import { Heartbeat } from './heartbeat.js'
 
 /**
  * How long a call waits for the next holder. With shared memory, calls usually wait only from that holder's
@@ -31,6 +32,7 @@ export class CacheTables {
   readonly invalidations: Invalidations
   readonly counters: Counters
   readonly calls = new CacheCalls()
+  readonly heartbeat = new Heartbeat()
   /** The caches and memoized functions about which this thread has logged a warning. */
   readonly warned = new Set<string>()
   readonly options: CacheOptionsTable
