@@ -72,6 +72,16 @@ export class WritePath {
     return front.fits(bucket.internalKeys.words, bytes) && front.accepts(bucket.internalKeys.words.hash)
   }
 
+  /**
+   * Whether an entry and its key take more than half of a node's share of the budget. The node may then drop
+   * it at once: it is too large with its overhead, or another such entry evicts it.
+   */
+  mayDrop(bytes: number): boolean {
+    const { memory } = this.bucket.properties
+    if (!memory) return false
+    return 2 * footprintBytes(bytes) * (this.core.current.observed.gateway().ring?.nodes.length ?? 1) > memory
+  }
+
   /** The key's node drops such an entry (runtime/node-objects.ts). */
   warnIfTooLarge(bytes: number): void {
     if (bytes <= shareBytesMin) return
