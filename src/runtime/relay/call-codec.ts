@@ -39,7 +39,7 @@ export interface StoreCall extends KeyCall {
   readonly isOutcome: boolean
   readonly lease: Lease
   readonly entry: Uint8Array
-  /** False if the load has yet to write to its tier, and releases the lease itself. */
+  /** False if the load has further steps, such as a write to its tier, and releases the lease itself. */
   readonly releases: boolean
   readonly removesOutcome: boolean
 }

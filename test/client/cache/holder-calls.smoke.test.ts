@@ -224,6 +224,37 @@ test('one message renews all leases of a client, and polls all those for which i
   expect(asks.filter((type) => type === 'renew' || type === 'revoke-if-stalled')).toEqual([])
 })
 
+test.each([
+  ['the owning thread', 'the front', 150_000],
+  ['the owning thread', 'a message', 400_000],
+  ['a socket client', 'the front', 150_000],
+  ['a socket client', 'a message', 400_000],
+])('if %s writes an oversized result by %s, a waiting call gets it without a load', async (who, _, bytes) => {
+  const options = { memory: 1024 * 1024, ttl: 600_000 }
+  const { cluster, cache } = await open(options, { nodes: 8, memory: 16 * 1024 * 1024 })
+  const both = [cluster.cache('pages', options), cache]
+  const [loading, waiting] = who === 'the owning thread' ? both : both.reverse()
+  const { entries, tables } = waiting.context
+  const wait = vi.spyOn(tables.leases, 'wait')
+  // The node drops the entry before the waiting call reads it.
+  const read = entries.read.bind(entries)
+  vi.spyOn(entries, 'read').mockImplementation(async (...call) => {
+    if (wait.mock.calls.length > 0)
+      await expect.poll(() => cluster.cache('pages').stats() && read('a')).toBeUndefined()
+    return read(...call)
+  })
+  let waited: Promise<string> | undefined
+  await loading.getOrSet('a', async () => {
+    waited = waiting.getOrSet('a', () => 'again')
+    await vi.waitUntil(() => wait.mock.calls.length > 0, { interval: 1 })
+    return 'x'.repeat(bytes)
+  })
+  expect((await waited).length).toBe(bytes)
+  // The shared result expires soon, and serves no later call.
+  expect((await entries.readOutcome('a')).expiresAt).toBeLessThan(Date.now() + 10_000)
+  expect(await waiting.getOrSet('a', () => 'later')).toBe('later')
+})
+
 test('a client whose calls are malformed loses only its own connection', async () => {
   const { cluster, port } = await open()
   port.postMessage({

@@ -84,13 +84,19 @@ export function outcomeOf<T>(entry: CacheEntry): LoadOutcome<T> {
  */
 export function storeAtOnce<T>(
   { entries, tables }: LoadContext<T>,
-  { key }: StoredKey,
+  { key, text }: StoredKey,
   lease: Lease,
   outcome: LoadOutcome<T>,
 ): boolean {
   if (outcome.type !== 'entry' || outcome.forTier !== undefined || tables.calls.closing !== undefined)
     return false
-  return entries.writeToFront(key, outcome.entry, () => tables.mayStore(lease))
+  const { entry } = outcome
+  return !mayBeDropped(entries, text, entry) && entries.writeToFront(key, entry, () => tables.mayStore(lease))
+}
+
+/** A node acknowledges the write of an entry that it drops, so waiting threads need an outcome as well. */
+function mayBeDropped({ valuePath }: Entries, text: string, entry: CacheEntry): boolean {
+  return valuePath.mayDrop(text.length + entry.end)
 }
 
 interface StoreOptions {
@@ -129,8 +135,9 @@ export async function storeOutcome<T>(
       { text, lease, isOutcome, releases, removesOutcome: releases && removesOutcome },
       entry,
     )
-  const hasTierWrite = outcome.type === 'entry' && outcome.forTier !== undefined
-  const stored = hasTierWrite ? undefined : inHolder(true)
+  const isLarge = !isOutcome && mayBeDropped(entries, text, entry)
+  const hasLaterSteps = isLarge || (outcome.type === 'entry' && outcome.forTier !== undefined)
+  const stored = hasLaterSteps ? undefined : inHolder(true)
   if (stored !== undefined && (await stored)) return
   let confirmedAt = now()
   const begun = tables.beginStoring(lease, 2 * writeMsMax, stallMs)
@@ -154,15 +161,24 @@ export async function storeOutcome<T>(
   const writeIfValid = () => tables.mayStore(lease) && entries.write(key, entry)
   const inTier = storeInTier(context, request, outcome, wasRevoked)
   const removed = hasFailedBefore ? changes.removeOutcome(text) : undefined
-  const relayed = hasTierWrite ? inHolder(false) : undefined
+  const relayed = hasLaterSteps ? inHolder(false) : undefined
   const written = relayed?.then((isStored) => isStored || writeIfValid()) ?? entries.write(key, entry)
   if (onWritten !== undefined) written.then(onWritten, onWritten)
   const [isWritten] = await Promise.all([written, removed, inTier])
-  if (isWritten) return
-  context.counts.count('droppedFills')
-  // The outcome has a different key, so it usually goes to a different node.
-  if ((await tables.leases.isAwaited(lease)) && tables.mayStore(lease))
-    await entries.writeOutcome(text, entry)
+  if (!isWritten) context.counts.count('droppedFills')
+  if (!isWritten || isLarge) await shareIfAwaited(context, text, lease, entry)
+}
+
+/** The outcome has another key than the entry, so it is outside the budget, and usually on another node. */
+async function shareIfAwaited<T>(
+  { entries, tables }: LoadContext<T>,
+  text: string,
+  lease: Lease,
+  { number, slots, encoded }: CacheEntry,
+): Promise<void> {
+  if (!(await tables.leases.isAwaited(lease))) return
+  const head = { kind: kinds.value, ...zeroTimes, createdAt: cacheWall(), ttl: outcomeMs, number, slots }
+  if (tables.mayStore(lease)) await entries.writeOutcome(text, CacheEntry.of(head, encoded))
 }
 
 /** Encodes a failure or an uncached value, if other calls need it. */
