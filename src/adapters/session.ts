@@ -9,6 +9,7 @@ import { threadWall } from '../runtime/threads/clock.js'
 import { type BucketSource, checkedBucket } from './checked-bucket.js'
 import { checkPeerVersion } from './peer-versions.js'
 import { SessionHome } from './session-home.js'
+import { SessionSaves } from './session-saves.js'
 
 export type { BucketSource }
 
@@ -164,15 +165,16 @@ function expiryOf({ cookie }: Any, idleMs: Millis): Millis {
   return Math.min(threadWall() + (Number.isNaN(ttl) ? idleMs : ttl), expiresMax)
 }
 
-async function readSession(bucket: Bucket<string>, id: string): Promise<Any> {
+async function readSession(bucket: Bucket<string>, id: string, saves: SessionSaves): Promise<Any> {
   const idleMs = idleMsOf(bucket)
-  const { value, expiresAt } = await bucket.get(id)
-  if (value === undefined) return null
-  const session = JSON.parse(value)
+  const read = await bucket.get(id)
+  if (read.value === undefined) return null
+  const session = JSON.parse(read.value)
   // @fastify/session does not call `touch`, so a read renews the session. Waiting until half the timeout
   // has passed avoids most of these writes. If one fails, the next read retries.
-  if (!session.cookie?.expires && expiresAt - threadWall() < idleMs / 2)
-    await bucket.expire(id, expiryOf(session, idleMs)).catch(() => {})
+  const isDue = !session.cookie?.expires && read.expiresAt - threadWall() < idleMs / 2
+  const version = isDue ? await bucket.expire(id, expiryOf(session, idleMs)).catch(() => read) : read
+  saves.noteRead(session, id, version)
   return session
 }
 
@@ -232,6 +234,7 @@ export function sessionStore(of: BucketSource): SessionStore {
   checkPeerVersion('@fastify/session')
   const sessions = checkedBucket<string>(of, 'sessionStore')
   const home = new SessionHome(sessions)
+  const saves = new SessionSaves(home)
   const destroy = (bucket: Bucket<string>, id: string) => home.change(id, () => bucket.delete(id))
   const write = (id: string, session: Any, put: (bucket: Bucket<string>, at: Millis) => Promise<unknown>) =>
     sessions.write([id], (bucket) => {
@@ -242,15 +245,12 @@ export function sessionStore(of: BucketSource): SessionStore {
   const methods: Omit<SessionStore, keyof EventEmitter> & ThisType<SessionStore> = {
     get: (id, callback) =>
       callBack(
-        sessions.read([id], (bucket) => home.read(id, () => readSession(bucket, id))),
+        sessions.read([id], (bucket) => home.read(id, () => readSession(bucket, id, saves))),
         callback,
       ),
     set: (id, session, callback) =>
       callBack(
-        write(id, session, (bucket, expiresAt) => {
-          const text = JSON.stringify(session)
-          return home.write(id, () => bucket.put(id, text, { expiresAt }))
-        }),
+        write(id, session, (bucket, expiresAt) => saves.save(bucket, id, session, expiresAt)),
         callback,
       ),
     compareAndSet: (id, generation, session, callback) =>
@@ -277,6 +277,7 @@ export function sessionStore(of: BucketSource): SessionStore {
     clear: (callback) => callBack(sessions.clear(), callback),
     createSession(request, session) {
       request.session = new StoredSession(request, session)
+      saves.noteCreated(request.session, session)
       return request.session
     },
     regenerate(request, callback) {
