@@ -224,6 +224,8 @@ async function renewSession(
   return bucket.update(id, (text) => text && JSON.stringify({ ...JSON.parse(text), cookie }), { expiresAt })
 }
 
+const whyNoCache = 'a cache may drop a session at any time, and has no conditional write to protect a logout'
+
 /**
  * Creates a session store: `session({ store: sessionStore(cluster.bucket('sessions')), secret })`. A session
  * is stored as JSON under its id, and expires with its cookie. If the cookie has no expiry date, the session
@@ -232,7 +234,7 @@ async function renewSession(
 export function sessionStore(of: BucketSource): SessionStore {
   checkPeerVersion('express-session')
   checkPeerVersion('@fastify/session')
-  const sessions = checkedBucket<string>(of, 'sessionStore')
+  const sessions = checkedBucket<string>(of, 'sessionStore', { whyNoCache })
   const home = new SessionHome(sessions)
   const saves = new SessionSaves(home)
   const destroy = (bucket: Bucket<string>, id: string) => home.change(id, () => bucket.delete(id))

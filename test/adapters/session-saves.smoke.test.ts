@@ -94,6 +94,19 @@ test('a destroyed id can be used again by a new session, and by store.set', asyn
   expect(await user()).toBe('ann')
 })
 
+test('the store refuses a cache, and a promise of one, with the reason', async () => {
+  const cache = cluster.cache('sessions')
+  const refusal = {
+    code: 'option-invalid',
+    message: expect.stringContaining('not a cache, because a cache may drop a session'),
+    remedy: expect.stringContaining('cluster.bucket'),
+  }
+  expect(() => sessionStore(cache as never)).toThrow(expect.objectContaining(refusal))
+  await expect(promisify(sessionStore(Promise.resolve(cache) as never).get)('id')).rejects.toMatchObject(
+    refusal,
+  )
+})
+
 test('a loaded session can be saved under another id, and in another store', async () => {
   const { store, call, create, save } = open(false)
   await save(create(), 'ann')
