@@ -56,6 +56,15 @@ test.each([
   }
 })
 
+test('TIME stands still inside EXEC, agrees with relative expiries, and advances afterwards', async () => {
+  const { say, exec } = await start()
+  const millisOf = ([seconds, micros]: string[]) => Number(seconds) * 1000 + Number(micros) / 1000
+  const [before, , after, , expiresAt] = await exec('TIME', 'PING', 'TIME', 'SET k a PX 500', 'PEXPIRETIME k')
+  expect(after).toEqual(before)
+  expect(expiresAt).toBe(millisOf(after) + 500)
+  expect(millisOf(await say('TIME'))).toBeGreaterThanOrEqual(millisOf(after) + 2 * minute)
+})
+
 test('a key that expired before EXEC is absent, and one that the batch persists survives', async () => {
   const { say, exec } = await start()
   await say(`SET k 5 PX ${minute}`)

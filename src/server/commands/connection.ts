@@ -4,7 +4,7 @@
 import { databasesMax } from '../../client/arguments/keys.js'
 import type { Verdict } from '../passwords.js'
 import { error, map, ok, pong, type Reply, simple } from '../resp/reply.js'
-import { integer, word } from './arguments.js'
+import { integer, timeOf, word } from './arguments.js'
 import { validName } from './client.js'
 import type { Arguments, Command, Session } from './command.js'
 import { CommandError, printable, syntaxError, wrongArity } from './errors.js'
@@ -90,8 +90,8 @@ function reset(session: Session): Reply {
   return simple('RESET')
 }
 
-function time(): Reply {
-  const now = Date.now()
+function time(session: Session): Reply {
+  const now = Math.floor(timeOf(session))
   return [String(Math.floor(now / 1000)), String((now % 1000) * 1000)]
 }
 
