@@ -5,7 +5,6 @@
 
 import type { Millis } from '../base/units.js'
 import { finishCalls } from '../client/requests/finish-calls.js'
-import { supervisorThread } from '../core/protocol/address.js'
 import type { LocalCluster } from '../owner/cluster/cluster.js'
 import { now } from '../runtime/threads/clock.js'
 import { pollUntil } from '../runtime/threads/poll-until.js'
@@ -18,7 +17,6 @@ const standbyMsMax: Millis = 10_000
 const checkEveryMs: Millis = 1_000
 const quietMs: Millis = 300
 const flushMsMax: Millis = 5_000
-const writeKinds = ['put', 'delete', 'expire'] as const
 
 /** Resolves when a standby has asked for the directory, or when none is to be expected. */
 export async function awaitStandby(listener: HolderListener): Promise<void> {
@@ -29,13 +27,12 @@ export async function awaitStandby(listener: HolderListener): Promise<void> {
 }
 
 /** Resolves once no attached process is writing, so that a longer wait for the standby would help nobody. */
-export async function awaitQuiet({ core }: LocalCluster, listener: HolderListener): Promise<void> {
-  const { counters } = core.current.caches
+export async function awaitQuiet(cluster: LocalCluster, listener: HolderListener): Promise<void> {
+  // This omits the writes of a server's Redis clients, which lose their connections either way.
+  const watch = cluster.watchAttachedWrites()
   const writes = {
     get acknowledged(): number {
-      const all = writeKinds.reduce((sum, kind) => sum + counters.operations(kind, 'ok'), 0)
-      // This thread writes for the Redis clients of a server, which lose their connections either way.
-      return all - counters.acknowledgedWrites(supervisorThread)
+      return watch.progress
     },
   }
   await finishCalls(writes, () => listener.hasSuccessor() || !listener.isUsed, quietMs)

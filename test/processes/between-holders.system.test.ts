@@ -90,9 +90,13 @@ describe.runIf(process.platform === 'linux')('between two holders', () => {
 
   test('the holder counts as quiet only once the writes have stopped', async () => {
     let [writes, isWriting] = [0, true]
-    const counters = { operations: () => (isWriting ? ++writes : writes), acknowledgedWrites: () => 0 }
+    const watch = {
+      get progress() {
+        return isWriting ? ++writes : writes
+      },
+    }
     const quiet = awaitQuiet(
-      { core: { current: { caches: { counters } } } },
+      { watchAttachedWrites: () => watch },
       { hasSuccessor: () => false, isUsed: true },
     )
     expect(await Promise.race([quiet, sleep(500, 'waiting')])).toBe('waiting')

@@ -54,6 +54,7 @@ import type { DiskSteps } from '../../storage/disk-steps.js'
 import type { HostHome } from '../home/host-home.js'
 import type { Housekeeping } from '../transactions/housekeeping.js'
 import { CacheCallRunner } from './cache-calls.js'
+import { WriteWatch } from './write-watch.js'
 
 interface Attached {
   /** The `bucket-state` messages that the thread has yet to confirm. */
@@ -103,6 +104,7 @@ export class AttachedThreads {
   private lastAnnouncement = 0
   /** Resolves when the threads with a change file will see the latest properties of all buckets. */
   private published: Promise<unknown> | undefined
+  private writeWatch: WriteWatch | undefined
   private readonly log: BucketLog<BucketChange>
   private readonly requests: RequestTable
 
@@ -113,6 +115,13 @@ export class AttachedThreads {
 
   get hasProcesses(): boolean {
     return this.processes.size > 0
+  }
+
+  watchWrites(): WriteWatch {
+    this.writeWatch ??= new WriteWatch(this.options.core.current.caches, () =>
+      [...this.attached].flatMap(([thread, { relay }]) => (relay === undefined ? thread : [])),
+    )
+    return this.writeWatch
   }
 
   attachProcess(port: AttachPort, route: Route): void {
@@ -174,6 +183,7 @@ export class AttachedThreads {
     })
     port.on('message', (message: FromAttached) => {
       if (this.attached.get(thread) !== client) return
+      this.writeWatch?.receive(message)
       if (isForRelay(message)) client.relay?.receive(message)
       // The port also carries the switchboard's messages (runtime/threads/port-router.ts).
       else if (message.type === 'ask') void this.respond(thread, port, message.call, message.wanted)

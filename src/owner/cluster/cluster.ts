@@ -380,6 +380,11 @@ export class LocalCluster extends ClusterBase implements ClusterApi, WithDatabas
     this.attached.attachProcess(port, route)
   }
 
+  /** Starts to watch the writes of attached threads. `progress` changes with each of them. */
+  watchAttachedWrites(): { readonly progress: number } {
+    return this.attached.watchWrites()
+  }
+
   close(): Promise<void> {
     // Gets that were called earlier are read first. Their merge functions may call `close` too.
     this.client.core.current.pausedReads.finish()

@@ -96,6 +96,18 @@ export class MailboxRelay {
   }
 }
 
+/** Returns the runs of frames in a result of `take`. */
+export function sectionsOf(message: Uint8Array): Buffer[] {
+  const bytes = Buffer.from(message.buffer, message.byteOffset, message.byteLength)
+  const sections: Buffer[] = []
+  for (let at = 0; at < bytes.length; ) {
+    const start = at + headerBytes
+    at = start + bytes.readUInt32LE(at + 8)
+    if (at > start) sections.push(bytes.subarray(start, at))
+  }
+  return sections
+}
+
 function writeHeader(message: Buffer, at: number, word: number, position: number, length: number): number {
   message.writeUInt32LE(word, at)
   message.writeInt32LE(position, at + 4)
