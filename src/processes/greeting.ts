@@ -56,12 +56,20 @@ export interface Greeting extends PeerInfo {
   readonly isWorker?: boolean
 }
 
+/** A port number, or the absolute path of a Unix socket. */
+export type ServerAddress = number | string
+
 export interface GreetingResponse extends PeerInfo {
   /** With 'closing', the holder will soon exit, closing this connection. With 'refused', see `reason`. */
   readonly state: 'open' | 'closing' | 'refused'
   readonly reason?: string
   /** In response to 'stop', the lines that say which options change and which do not. */
   readonly report?: readonly string[]
+  /**
+   * In response to 'answer', the addresses that a server is about to release. It is empty for any other
+   * process, and for a server that is not shutting down. Releases up to 0.8.0 omit it.
+   */
+  readonly releasing?: readonly ServerAddress[]
   /**
    * Set with 'open' if the holder accepts operator commands. An older holder omits it, and treats the
    * connection as a request to attach.

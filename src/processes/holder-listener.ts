@@ -24,6 +24,7 @@ import {
   lineOf,
   ownRelease,
   readLine,
+  type ServerAddress,
 } from './greeting.js'
 import { newPipe, publishPipe, withSocketPath } from './holder-folder.js'
 import { describeStop, optionsAfterStop } from './holder-options.js'
@@ -64,6 +65,8 @@ export class HolderListener {
   /** True once this process looks for a successor. Even a server then yields the directory. */
   private isLeaving = false
   folder = ''
+  /** The addresses on which a server listens. */
+  addresses: readonly ServerAddress[] = []
   private memory: OfferedMemory | undefined
   private cluster: LocalCluster | undefined
   private operator: Operator | undefined
@@ -206,7 +209,7 @@ export class HolderListener {
     const greeting = await readLine<Greeting>(socket)
     if (greeting !== undefined) this.noteRelease(socket, greeting)
     if (greeting === undefined) socket.destroy()
-    else if (greeting.wants === 'answer') socket.end(lineOf({ state: this.isClosing ? 'closing' : 'open' }))
+    else if (greeting.wants === 'answer') this.reportState(socket)
     else if (greeting.wants === 'operate' && !this.isClosing) this.operate(socket)
     else if (this.events === undefined) refuse(socket, 'it opened the directory for exclusive use')
     else if (greeting.wants === 'stop') {
@@ -224,6 +227,11 @@ export class HolderListener {
     else if (!hasSameSerialization(greeting))
       refuse(socket, 'its Node.js uses another V8 serialization format')
     else refuse(socket, `its clients cannot run beside ringspun ${greeting.ringspun}`)
+  }
+
+  private reportState(socket: Socket): void {
+    const releasing = this.isLeaving ? this.addresses : []
+    socket.end(lineOf({ state: this.isClosing ? 'closing' : 'open', releasing }))
   }
 
   private noteRelease(socket: Socket, greeting: Greeting): void {

@@ -25,6 +25,7 @@ import {
   lineOf,
   readLine,
   refusedBy,
+  type ServerAddress,
   type Wants,
 } from './greeting.js'
 import {
@@ -213,6 +214,20 @@ export function isSpawning(folder: string): boolean {
     return lock === undefined
   }
   return attempt(isHeld) === true
+}
+
+/**
+ * Returns the addresses that the directory's server will release because it is shutting down, and none if no
+ * such server responds. An earlier release does not list them, but has a standby loading while it keeps them.
+ */
+export async function addressesInRelease(dir: string): Promise<readonly ServerAddress[] | 'unknown'> {
+  const folder = processesDirectory(dir)
+  const socket = await connectToHolder(folder).catch(() => undefined)
+  if (socket === undefined) return []
+  const response = await greet(folder, socket, { wants: 'answer' }).catch(() => undefined)
+  socket.destroy()
+  if (response === undefined) return []
+  return response.releasing ?? (isSpawning(folder) ? 'unknown' : [])
 }
 
 /** Waits until no process has the directory open, or until `find` finds the holder. */

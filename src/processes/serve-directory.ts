@@ -5,6 +5,7 @@ import type { ClusterOptions } from '../client/api/api.js'
 import type { LocalCluster } from '../owner/cluster/cluster.js'
 import { openCluster } from '../owner/cluster/open-cluster.js'
 import { hasClients } from './client-marks.js'
+import type { ServerAddress } from './greeting.js'
 import { awaitQuiet, awaitStandby, releaseDirectory } from './handover.js'
 import { checkOpening, openHolderFolder } from './holder-folder.js'
 import { HolderListener } from './holder-listener.js'
@@ -15,6 +16,8 @@ interface ServedDirectory {
   readonly cluster: LocalCluster
   /** Resolves, with a reason for the log, when `ringspun stop` has asked for a shutdown. */
   readonly stopped: Promise<string>
+  /** Records the server's addresses, for which a replacement waits once the handover has started. */
+  setAddresses(addresses: readonly ServerAddress[]): void
   /**
    * Starts the handover, and resolves when the cluster should close. Once `interrupted` has resolved, it
    * waits only while attached processes keep writing.
@@ -67,7 +70,10 @@ export async function serveDirectory(
     await (handover ?? awaitStandby(listener))
     await releaseDirectory(cluster, listener)
   }
-  return { cluster, stopped, awaitSuccessor, close }
+  const setAddresses = (addresses: readonly ServerAddress[]) => {
+    listener.addresses = addresses
+  }
+  return { cluster, stopped, setAddresses, awaitSuccessor, close }
 }
 
 // Offers this process's cluster to other processes, through a socket and, if the system supports it, shared

@@ -30,16 +30,22 @@ async function listening(start: () => Server, address: string, details: ErrorDet
   }
 }
 
-/** Throws if a server could not listen on these addresses. They are released again afterwards. */
-export async function tryToListen(host: string, port: number, socket: string | undefined): Promise<void> {
-  const stop = (server: Server) => new Promise<void>((resolve) => server.close(() => resolve()))
+/** Throws if a server could not listen on this port. It is released again afterwards. */
+export async function tryToListen(host: string, port: number): Promise<void> {
   // A client that connects now would keep the server open.
   const server = createServer((early) => early.destroy())
   await listen(server, host, port)
   await stop(server)
-  if (socket === undefined) return
-  const onSocket = await listenOnSocket(socket)
-  await stop(onSocket.on('connection', (early) => early.destroy()))
+}
+
+/** Throws if a server could not listen on this Unix socket. It is removed again afterwards. */
+export async function tryToListenOnSocket(path: string): Promise<void> {
+  const server = await listenOnSocket(path)
+  await stop(server.on('connection', (early) => early.destroy()))
+}
+
+function stop(server: Server): Promise<void> {
+  return new Promise((resolve) => server.close(() => resolve()))
 }
 
 /** Operating systems reject or truncate longer socket paths. */

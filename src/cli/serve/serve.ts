@@ -2,7 +2,8 @@
 // to standard output when it is ready, and logs to standard error.
 //
 // SIGTERM, SIGINT and SIGHUP shut the cluster down gracefully. The ports stay open while an attached process
-// starts a successor. A second signal exits immediately, which loses no more data than a crash would.
+// starts a successor, and a replacement waits for them (addresses.ts). A second signal exits immediately,
+// which loses no more data than a crash would.
 
 import { sleep } from '../../base/retry.js'
 import type { ClusterOptions } from '../../client/api/api.js'
@@ -12,7 +13,7 @@ import type { ServerCounts } from '../../monitor/reading.js'
 import { serveDirectory } from '../../processes/serve-directory.js'
 import { threadClock } from '../../runtime/threads/clock.js'
 import { declarePoolOwned } from '../../runtime/threads/libuv-pool.js'
-import { failAfterClosing, tryToListen } from '../../server/listen.js'
+import { failAfterClosing } from '../../server/listen.js'
 import { connectionsDefault, type RedisServer, startRedisServer } from '../../server/redis-server.js'
 import { storeKinds } from '../../storage/store.js'
 import {
@@ -26,9 +27,9 @@ import {
 import { print } from '../terminal/output.js'
 import { onStopSignal } from '../terminal/signals.js'
 import { type Access, accessOptions, readAccess } from './access.js'
+import { awaitAddresses, nameOf } from './addresses.js'
 import { fewerConnections } from './file-limit.js'
 import { httpOptions, isLoopback, openMonitor, readHttp } from './http.js'
-import { freeSocket } from './stale-socket.js'
 
 const options: readonly Option[] = [
   { name: 'dir', value: 'DIR', help: 'data directory, created if it does not exist', default: './data' },
@@ -212,14 +213,14 @@ async function serveUntilSignal(args: readonly string[]): Promise<number> {
   const { cluster: settings, host, port, socket, http, showsKeys, access, faults } = clusterOptions(args)
   const { log } = settings
   warnIfExposed(host, access, log)
-  if (socket !== undefined) await freeSocket(socket)
-  // The ports are tested before the data directory is created, so that a port conflict leaves no new
-  // directory.
-  await tryToListen(host, port, socket)
-  if (http !== undefined) await tryToListen(http.host, http.port, undefined)
   // The handlers are installed before the nodes start, so that an early signal also shuts them down
   // gracefully.
   const signal = new Promise<string>((resolve) => onStopSignal(resolve))
+  const onSocket = socket === undefined ? undefined : { socket }
+  // The addresses are tested before the data directory is created, so that a conflict leaves no new
+  // directory.
+  const wanted = [onSocket, { host, port }, http].filter((address) => address !== undefined)
+  if (!(await awaitAddresses(settings.dir, wanted, signal, log))) return 0
   declarePoolOwned()
   const served = await serveDirectory(settings)
   const { cluster } = served
@@ -232,7 +233,7 @@ async function serveUntilSignal(args: readonly string[]): Promise<number> {
     cluster,
     host,
     port,
-    ...(socket !== undefined && { socket }),
+    ...onSocket,
     ...(connectionsMax !== undefined && { connectionsMax }),
     ...access,
     faults,
@@ -245,6 +246,8 @@ async function serveUntilSignal(args: readonly string[]): Promise<number> {
   const title = `ringspun serve, ${server.host}:${server.port}`
   const source = new ClusterSource(title, cluster, () => countsOf(server), showsKeys)
   const monitor = await openMonitor(http, source, log, access).catch(failAfterClosing(server, served))
+  const bound = [onSocket, { host, port: server.port }, monitor].filter((address) => address !== undefined)
+  served.setAddresses(bound.map(nameOf))
   const { nodes } = cluster.options
   const also = `${socket === undefined ? '' : ` socket=${socket}`}${monitor === undefined ? '' : ` http=${monitor.host}:${monitor.port}`}`
   print([`ringspun ready resp=${server.host}:${server.port} nodes=${nodes} pid=${process.pid}${also}`])
