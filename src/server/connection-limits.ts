@@ -37,6 +37,11 @@ export interface ConnectionLimits {
    * distinguishes a paused reader from a blocking client, which would wait forever.
    */
   readonly readAheadStallSecondsMax: number
+  /**
+   * How long a connection may wait for memory that other clients hold. It exceeds `readAheadStallSecondsMax`,
+   * so that holders which do not read are disconnected first.
+   */
+  readonly deniedSecondsMax: number
   /** If more bytes of pub/sub messages are waiting, the client is disconnected immediately. */
   readonly pushBytesMax: number
   /**
@@ -73,6 +78,7 @@ export const connectionLimits: ConnectionLimits = {
   outputStallSecondsMaxTight: 3,
   readAheadBytesMax: 128 * MiB,
   readAheadStallSecondsMax: 30,
+  deniedSecondsMax: 40,
   pushBytesMax: 32 * MiB,
   requestMsMax: 60_000,
   requestBytesPerSecond: 64 * 1024,

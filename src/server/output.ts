@@ -11,10 +11,18 @@ import type { SendQueues } from '../base/system/send-queues.js'
 import type { Millis } from '../base/units.js'
 import type { ReplyDraft } from './commands/command.js'
 import type { ConnectionLimits } from './connection-limits.js'
+import type { ReadAhead } from './read-ahead.js'
+import { ReadProgress } from './read-progress.js'
 import type { ReplyAccount, ReplyBudget } from './reply-budget.js'
 import { smallBytes } from './request-room.js'
 
 const chunkBytes = 256 * 1024
+
+interface WaitingDraft {
+  /** Retries the reservation, and returns true on success. */
+  readonly retry: () => boolean
+  readonly isOldest: () => boolean
+}
 
 export class Output implements ReplyAccount {
   bytes = 0
@@ -22,20 +30,19 @@ export class Output implements ReplyAccount {
   finishedBytes = 0
   /** The number of writes that the socket has completed. */
   writes = 0
-  /** For how many calls of `isStuck` in a row the socket has completed no write. */
-  private stalledSeconds = 0
-  /** For how many of them the connection has held too much input, and the client has read nothing at all. */
+  private readonly progress: ReadProgress
+  /** For how many checks the connection has held too much input, since the client last read. */
   private overBudgetSeconds = 0
-  /** The size of the kernel's send queue at the last of those calls, if it was needed. */
-  private kernelBytes: number | undefined
+  /** The number of waiting drafts that have received their memory. */
+  private grants = 0
+  /** The sum of `grants` and the budget's `repayments` at the last check. */
+  private lastAdvances = 0
   private draftBytes = 0
-  /** The drafts waiting for memory. Each function retries its reservation, and returns true on success. */
-  private waitingDrafts: (() => boolean)[] = []
+  private waitingDrafts: WaitingDraft[] = []
   /** Encoded bytes that have not been passed to the socket yet, starting at `backlogStart`. */
   private backlog: (Buffer | undefined)[] = []
   private backlogStart = 0
   private backlogBytes = 0
-  private hasProgressed = false
   private progressAt: Millis = Date.now()
   private isClosed = false
 
@@ -45,7 +52,9 @@ export class Output implements ReplyAccount {
     private readonly budget: ReplyBudget,
     /** Runs the next turn of the connection. */
     readonly wake: () => void,
-  ) {}
+  ) {
+    this.progress = new ReadProgress(socket)
+  }
 
   get unsentBytes(): number {
     return this.backlogBytes + this.socket.writableLength
@@ -101,11 +110,13 @@ export class Output implements ReplyAccount {
         if (bytes <= Math.max(reserved, smallBytes) || tryReserve(bytes)) return undefined
         this.budget.waitForMemory(this)
         return new Promise((resolve) => {
-          this.waitingDrafts.push(() => {
-            const fits = tryReserve(bytes)
-            if (fits) resolve()
-            return fits
-          })
+          const retry = () => {
+            if (!tryReserve(bytes)) return false
+            this.grants++
+            resolve()
+            return true
+          }
+          this.waitingDrafts.push({ retry, isOldest })
         })
       },
       release: () => {
@@ -152,7 +163,7 @@ export class Output implements ReplyAccount {
 
   private readonly onWritten = (error?: Error | null): void => {
     if (error || this.isClosed) return
-    this.hasProgressed = true
+    this.progress.noteWrite()
     this.writes++
     if (!this.isFlushed && this.socket.writableLength === 0) this.writeChunk()
     if (this.bytes > 0 || this.socket.isPaused()) this.wake()
@@ -166,7 +177,7 @@ export class Output implements ReplyAccount {
     this.budget.repay(this)
     // A connection whose own client is behind is woken by the socket instead.
     const isBlocked = isStalled && this.unsentBytes === 0 && (this.isTight || this.isExhausted)
-    if (this.waitingDrafts.length > 0) this.waitingDrafts = this.waitingDrafts.filter((retry) => !retry())
+    if (this.waitingDrafts.length > 0) this.waitingDrafts = this.waitingDrafts.filter(({ retry }) => !retry())
     if (!this.isClosed && (isBlocked || this.waitingDrafts.length > 0)) this.budget.waitForMemory(this)
     else this.budget.stopWaiting(this)
   }
@@ -181,34 +192,37 @@ export class Output implements ReplyAccount {
     this.progressAt = now
   }
 
-  /**
-   * Called once a second. Returns true when the client has read nothing for too long. `isOverBudget` means
-   * that the connection holds too much input (read-ahead.ts).
-   */
-  isStuck(now: Millis, isClosing: boolean, isOverBudget: boolean, queues: SendQueues): boolean {
-    if (this.hasProgressed || this.unsentBytes === 0) {
-      this.hasProgressed = false
-      this.noteReading(now)
-      this.stalledSeconds = 0
-      this.kernelBytes = undefined
+  /** Whether the client has read within the shortest of the limits, as of the last call of `isStuck`. */
+  get isReading(): boolean {
+    return this.progress.idleSeconds < this.limits.outputStallSecondsMaxTight
+  }
+
+  /** Called once a second. Returns true when the client has read nothing for too long. */
+  isStuck(now: Millis, isClosing: boolean, input: ReadAhead, queues: SendQueues): boolean {
+    const { outputBytesMax, outputStallMsMax, readAheadStallSecondsMax } = this.limits
+    const { progress, isTight } = this
+    const mustRead = isClosing || this.unreadBytes > outputBytesMax
+    progress.check(this.unsentBytes > 0, isTight || mustRead || input.isScarce, queues)
+    if (progress.idleSeconds === 0) {
+      this.progressAt = now
+      this.overBudgetSeconds = 0
       return false
     }
-    const { outputBytesMax, outputStallMsMax, outputStallSecondsMaxTight, readAheadStallSecondsMax } =
-      this.limits
-    // Count calls rather than elapsed time, because this process itself may have been stalled.
-    if (++this.stalledSeconds >= outputStallSecondsMaxTight && this.isTight) return true
-    const mustRead = isClosing || this.unreadBytes > outputBytesMax
-    if (!mustRead && !isOverBudget) return false
-    const before = this.kernelBytes ?? 0
-    this.kernelBytes = queues.bytesOf(this.socket)
-    if ((this.kernelBytes ?? before) < before) this.noteReading(now)
-    if (isOverBudget && ++this.overBudgetSeconds >= readAheadStallSecondsMax) return true
+    if (isTight && !this.isReading) return true
+    if (input.isOverBudget && ++this.overBudgetSeconds >= readAheadStallSecondsMax) return true
     return mustRead && now - this.progressAt >= outputStallMsMax
   }
 
-  private noteReading(now: Millis): void {
-    this.progressAt = now
-    this.overBudgetSeconds = 0
+  /**
+   * Called once a second, after `isStuck`. Returns true if the connection has only waited for memory that
+   * others hold, either for its input or for its next reply. A wait in a queue that advances does not count.
+   */
+  isDenied(isInputDenied: boolean): boolean {
+    const advances = this.grants + this.budget.repayments
+    const hasQueueAdvanced = advances !== this.lastAdvances
+    this.lastAdvances = advances
+    if (this.unsentBytes > 0) return isInputDenied && this.progress.idleSeconds > 0
+    return !hasQueueAdvanced && this.waitingDrafts.some(({ isOldest }) => isOldest())
   }
 
   /** Drops what was not sent and returns the memory to the budget. Waiting drafts continue as abandoned. */

@@ -3,8 +3,9 @@
 // kept rather than its replies, which can be far larger and would take the memory of other clients' replies.
 //
 // Invariants: the input stays in order. When all connections together hold `readAheadBytesMax`, the largest
-// holders are disconnected unless they read. A slow reader can keep its share for long, so the others may
-// exceed the limit by half, plus one socket read each.
+// holders are disconnected unless they read. The others may exceed the limit by half, plus one socket read
+// each. A slow reader looks like a blocking client at first, and cannot return the memory that it took then.
+// That memory therefore does not count against blocking clients, so the total can be twice as much.
 
 import { clearTimeout, setTimeout } from '../base/system/real-time.js'
 import type { Millis } from '../base/units.js'
@@ -13,23 +14,45 @@ import type { Millis } from '../base/units.js'
 const blockedAfterMs: Millis = 50
 /** The heap that a chunk takes besides its bytes. */
 const chunkOverheadBytes = 256
+/** The limit plus the reserve for the smaller holders, as a multiple of the limit. */
+const withReserve = 1.5
 
 /** The memory that all connections share. */
 export class ReadAheadBudget {
   bytes = 0
   /** The number of connections that hold any of it. */
   holders = 0
+  /** The parts of `bytes` and `holders` that belong to clients that read. */
+  private readerBytes = 0
+  private readers = 0
 
   constructor(readonly bytesMax: number) {}
 
-  get isExhausted(): boolean {
-    return this.bytes >= this.bytesMax
+  /** Whether a connection that holds this many bytes may take more. */
+  hasRoomFor(held: number, isReader = false): boolean {
+    const { bytes, holders } = this.countedFor(isReader)
+    return bytes < this.bytesMax || (held * holders < this.bytesMax && bytes < this.bytesMax * withReserve)
   }
 
-  /** Whether a connection that holds this many bytes may take more. */
-  hasRoomFor(held: number): boolean {
-    if (!this.isExhausted) return true
-    return held * this.holders < this.bytesMax && this.bytes < this.bytesMax * 1.5
+  /** Whether the budget is used up, and this many bytes are at least an equal share of it. */
+  isExceededBy(held: number, isReader: boolean): boolean {
+    const { bytes, holders } = this.countedFor(isReader)
+    return bytes >= this.bytesMax && held * holders >= bytes
+  }
+
+  private countedFor(isReader: boolean): { readonly bytes: number; readonly holders: number } {
+    if (isReader) return this
+    const excused = Math.min(this.readerBytes, this.bytesMax * withReserve)
+    return { bytes: this.bytes - excused, holders: this.holders - this.readers }
+  }
+
+  /** Adds a connection's bytes, or removes them if they are negative. */
+  add(bytes: number, isReader: boolean): void {
+    this.bytes += bytes
+    this.holders += Math.sign(bytes)
+    if (!isReader) return
+    this.readerBytes += bytes
+    this.readers += Math.sign(bytes)
   }
 }
 
@@ -40,6 +63,7 @@ export class ReadAhead {
   private older: Buffer[] = []
   private timer: NodeJS.Timeout | undefined
   private isBlocked = false
+  private isReader = false
   private progress: number | undefined
 
   constructor(
@@ -50,13 +74,25 @@ export class ReadAhead {
 
   /** Whether the socket should be read although no request can start. */
   get wantsInput(): boolean {
-    return this.isBlocked && this.budget.hasRoomFor(this.bytes)
+    return this.isBlocked && this.budget.hasRoomFor(this.bytes, this.isReader)
   }
 
-  /** Whether the budget is used up, and this connection holds at least an equal share of it. */
+  /** Whether the socket would be read if there were room. */
+  get lacksRoom(): boolean {
+    return this.isBlocked && !this.wantsInput
+  }
+
+  /** Whether the limit is reached, so that it matters which clients read. */
+  get isScarce(): boolean {
+    return this.budget.bytes >= this.budget.bytesMax
+  }
+
   get isOverBudget(): boolean {
-    const { budget } = this
-    return budget.isExhausted && this.bytes * budget.holders >= budget.bytes
+    return this.budget.isExceededBy(this.bytes, this.isReader)
+  }
+
+  setReading(isReader: boolean): void {
+    this.charge(this.bytes, isReader)
   }
 
   /** `progress` changes whenever the client reads. It is undefined unless the connection waits for that. */
@@ -92,9 +128,10 @@ export class ReadAhead {
     this.charge(0)
   }
 
-  private charge(bytes: number): void {
-    this.budget.holders += Math.sign(bytes) - Math.sign(this.bytes)
-    this.budget.bytes += bytes - this.bytes
+  private charge(bytes: number, isReader = this.isReader): void {
+    this.budget.add(-this.bytes, this.isReader)
+    this.budget.add(bytes, isReader)
     this.bytes = bytes
+    this.isReader = isReader
   }
 }

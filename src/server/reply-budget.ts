@@ -9,7 +9,8 @@
 // count toward the states, and it keeps that right until its client has read the reply.
 //
 // Invariant: no connection waits forever. The oldest request of the overdrawn account can always continue,
-// and a client that holds memory without reading is disconnected (output.ts).
+// and a client that holds memory without reading is disconnected (output.ts). One that reads slowly is kept,
+// so a wait for its right to overdraw has a deadline.
 
 export interface ReplyAccount {
   /** Changed only by `ReplyBudget.charge`. */
@@ -19,6 +20,8 @@ export interface ReplyAccount {
 }
 
 export class ReplyBudget {
+  /** How often the right to overdraw has been returned. Each time, the next waiting account gets it. */
+  repayments = 0
   private totalBytes = 0
   private overdrawn: ReplyAccount | undefined
   /** The waiting accounts, in the order in which they started to wait. */
@@ -64,6 +67,7 @@ export class ReplyBudget {
   repay(account: ReplyAccount): void {
     if (account !== this.overdrawn || account.bytes > 0) return
     this.overdrawn = undefined
+    this.repayments++
     // If the account needs it again, it waits behind the others.
     this.waiting.delete(account)
     this.wakeAll()

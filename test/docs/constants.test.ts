@@ -262,6 +262,8 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
   'docs/reference/redis-protocol.md': [
     ['clients to read, across all connections | #', connectionLimits.readAheadBytesMax],
     ['share a reserve of #', connectionLimits.readAheadBytesMax / 2],
+    ['commands together can take #', connectionLimits.readAheadBytesMax * 3],
+    ['that other clients hold | #', connectionLimits.deniedSecondsMax * 1_000],
     ['`PSUBSCRIBE` | #', patternBytesMax],
     ['Key size | 1 to #', limits.keyBytesMax],
     ['Request size | # and # arguments', requestBytesMaxDefault, argumentsMaxDefault],

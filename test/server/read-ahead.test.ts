@@ -1,9 +1,12 @@
 // Tests clients that send a whole pipeline before they read any reply, as redis-py does, or that read slowly.
 
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { setImmediate } from 'node:timers/promises'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { SendQueues } from '../../dist/base/system/send-queues.js'
 import { Output } from '../../dist/server/output.js'
 import { ReadAhead, ReadAheadBudget } from '../../dist/server/read-ahead.js'
+import { ReadProgress } from '../../dist/server/read-progress.js'
+import { ReplyBudget } from '../../dist/server/reply-budget.js'
 import { Client, request, startServer } from './harness.js'
 
 const MiB = 1024 * 1024
@@ -108,6 +111,128 @@ test.runIf(process.platform === 'linux')(
     client.socket.destroy()
   },
 )
+
+/** Runs the checks for this many seconds, and lets the clients read a little before each of them. */
+async function readSlowly(check: (seconds: number) => void, seconds: number, ...clients: Client[]) {
+  for (let second = 0; second < seconds; second++) {
+    for (const { socket } of clients) {
+      const before = socket.bytesRead
+      // A socket asks the kernel for more only once its own buffer is nearly empty.
+      while (socket.bytesRead === before && !socket.destroyed) {
+        socket.read(Math.min(4_096, socket.readableLength))
+        await setImmediate()
+      }
+    }
+    check(1)
+  }
+}
+
+describe.runIf(process.platform === 'linux')('beside a slow reader', () => {
+  /** Hides completed writes, as if the client read too little for the kernel to accept another one. */
+  function hideWrites(): void {
+    const spy = vi.spyOn(ReadProgress.prototype, 'noteWrite').mockImplementation(() => {})
+    onTestFinished(() => spy.mockRestore())
+  }
+
+  /** Starts a client whose one reply is larger than the budget, and another that waits for that memory. */
+  async function startLargeReplies() {
+    const started = await start({ replyBytesTotalMax: 4 * MiB, outputBytesMax: 64 * MiB })
+    const other = await Client.open(started.server)
+    await other.command('SET', 'big', Buffer.alloc(MiB, 'x'))
+    const large = request('MGET', ...Array(24).fill('big'))
+    const wait = vi.spyOn(ReplyBudget.prototype, 'waitForMemory')
+    onTestFinished(() => wait.mockRestore())
+    started.client.send(large)
+    await expect.poll(() => started.client.socket.readableLength, quickly).toBeGreaterThan(0)
+    wait.mockClear()
+    other.send(large)
+    await expect.poll(() => wait.mock.contexts.length, quickly).toBeGreaterThan(0)
+    onTestFinished(() => void started.client.socket.destroy())
+    hideWrites()
+    return { ...started, other, budget: wait.mock.contexts[0] }
+  }
+
+  test('a reply that waits for its memory has a deadline, and the reader stays', async () => {
+    const { client, check, lines } = await startLargeReplies()
+    await readSlowly(check, 39, client)
+    expect(lines).toEqual([])
+    await readSlowly(check, 2, client)
+    expect(lines).toEqual([expect.stringContaining('has waited 40 seconds for memory')])
+  })
+
+  test('a reply keeps waiting while the memory changes hands', async () => {
+    const { client, check, lines, budget } = await startLargeReplies()
+    await readSlowly(check, 25, client)
+    budget.repayments++
+    await readSlowly(check, 25, client)
+    expect(lines).toEqual([])
+  })
+
+  test('a reader that stops is disconnected, and the waiting reply is sent', async () => {
+    const { client, other, check, lines } = await startLargeReplies()
+    await readSlowly(check, 5, client)
+    await expect.poll(() => check(1) && lines.join(), quickly).toMatch(/has not read \d+ bytes of replies/)
+    expect((await other.receive(24 * MiB)).length).toBeGreaterThanOrEqual(24 * MiB)
+  })
+
+  /** Starts a slow reader that holds all read-ahead memory, and a client that needs more than the reserve. */
+  async function startPipelines() {
+    const push = vi.spyOn(ReadAhead.prototype, 'push')
+    onTestFinished(() => push.mockRestore())
+    const started = await start({ readAheadBytesMax: 32 * MiB })
+    for (let copy = 0; copy < 2; copy++) started.client.send(pipeline)
+    await expect.poll(() => push.mock.contexts[0]?.isOverBudget, quickly).toBe(true)
+    const blocking = await Client.open(started.server)
+    const sent = { isDone: false }
+    blocking.socket.pause().write(pipeline, () => (sent.isDone = true))
+    onTestFinished(() => void started.client.socket.destroy())
+    return { ...started, blocking, sent }
+  }
+
+  test('a blocking pipeline gets as much memory as it would alone', async () => {
+    const { client, blocking, sent, check, lines } = await startPipelines()
+    for (let second = 0; second < 25 && !sent.isDone; second++) {
+      await readSlowly(check, 1, client)
+      await vi.waitUntil(() => sent.isDone, { timeout: second < 5 ? 1 : 1_000, interval: 5 }).catch(() => {})
+    }
+    expect(sent.isDone).toBe(true)
+    blocking.socket.resume()
+    expect((await blocking.receive(replies.length)) === replies).toBe(true)
+    expect(lines).toEqual([])
+  })
+})
+
+test('a pipeline that is denied memory has a deadline, but a paused client without input has none', async () => {
+  const room = vi.spyOn(ReadAheadBudget.prototype, 'hasRoomFor').mockReturnValue(false)
+  onTestFinished(() => room.mockRestore())
+  const { server, client, check, lines } = await start({ outputBytesMax: 64 * MiB })
+  const paused = await Client.open(server)
+  await paused.command('SET', 'big', Buffer.alloc(MiB, 'x'))
+  paused.socket.pause()
+  paused.send(Buffer.concat(Array(40).fill(request('GET', 'big'))))
+  await expect.poll(() => room.mock.calls.length, quickly).toBeGreaterThan(0)
+  client.send(pipeline)
+  await expect.poll(() => check(10) && lines.join(), quickly).toMatch(/has waited 40 seconds for memory/)
+  check(100)
+  await expect.poll(() => server.connections, quickly).toBe(1)
+  expect(lines).toHaveLength(1)
+  paused.socket.destroy()
+})
+
+test('the memory of readers does not count against blocking clients, but the total is bounded', () => {
+  const budget = new ReadAheadBudget(MiB)
+  const [reader, blocking] = [new ReadAhead(budget, () => {}), new ReadAhead(budget, () => {})]
+  reader.push(Buffer.alloc(1_400_000))
+  blocking.push(Buffer.alloc(900_000))
+  expect(budget.hasRoomFor(blocking.bytes)).toBe(false)
+  reader.setReading(true)
+  expect([budget.hasRoomFor(blocking.bytes), budget.hasRoomFor(0, true)]).toEqual([true, false])
+  expect(blocking.isOverBudget).toBe(false)
+  reader.push(Buffer.alloc(900_000))
+  expect(budget.hasRoomFor(0)).toBe(false)
+  for (const each of [reader, blocking]) each.close()
+  expect(budget).toMatchObject({ bytes: 0, holders: 0, readerBytes: 0, readers: 0 })
+})
 
 test('only a client that has stopped reading is read ahead, and only the largest are over budget', async () => {
   const budget = new ReadAheadBudget(MiB)

@@ -1,0 +1,34 @@
+// Decides whether a client reads its replies. Every limit of the server uses this one definition: a client
+// reads if a write to its socket completes, or if the bytes that the kernel holds for it change.
+//
+// Invariant: it counts checks rather than elapsed time, because this process itself may have been stalled.
+
+import type { Socket } from 'node:net'
+import type { SendQueues } from '../base/system/send-queues.js'
+
+export class ReadProgress {
+  /** For how many checks in a row the client has had replies waiting, and has read none of them. */
+  idleSeconds = 0
+  private hasWritten = false
+  /** The bytes that the kernel held when it was last asked, unless a write has completed since. */
+  private kernelBytes: number | undefined
+
+  constructor(private readonly socket: Socket) {}
+
+  noteWrite(): void {
+    this.hasWritten = true
+  }
+
+  /**
+   * Called once a second. Asking the kernel is expensive, so it happens when the writes stall, and then only
+   * while `isNeeded`. `idleSeconds` may be too high otherwise.
+   */
+  check(hasUnsent: boolean, isNeeded: boolean, queues: SendQueues): void {
+    const before = this.kernelBytes
+    const isStalled = hasUnsent && !this.hasWritten
+    this.hasWritten = false
+    if (!isStalled) this.kernelBytes = undefined
+    else if (isNeeded || before === undefined) this.kernelBytes = queues.bytesOf(this.socket) ?? before
+    this.idleSeconds = isStalled && this.kernelBytes === before ? this.idleSeconds + 1 : 0
+  }
+}
