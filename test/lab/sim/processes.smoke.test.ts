@@ -2,11 +2,14 @@
 // `--seeds N --shrink` shows why one fails.
 
 import { describe, expect, it } from 'vitest'
-import { faultKinds, habits, planOf, workloadNames } from '../../../dist/lab/sim/processes/plan.js'
+import { faultKinds, habits, loads, planOf, workloadNames } from '../../../dist/lab/sim/processes/plan.js'
 import { runProcesses } from '../../../dist/lab/sim/processes/run-processes.js'
 
-/** Cheap seeds that together have every workload, every habit and every kind of fault. */
-const seeds = [3, 4, 6, 17, 29, 63, 73, 89, 95, 110, 119, 137, 151, 160, 167, 168, 174, 175, 181, 187]
+/** Cheap seeds that together have every workload, every habit, every load and every kind of fault. */
+const seeds = [
+  3, 4, 6, 17, 29, 63, 73, 89, 95, 110, 119, 137, 151, 160, 167, 168, 174, 175, 181, 187, 1_000_040,
+  1_001_028, 1_002_249, 1_002_452,
+]
 
 /** Seeds that have found a fault. */
 const pinned = [
@@ -33,10 +36,12 @@ describe.runIf(process.platform === 'linux')('the simulation of processes', () =
     expect(outcomes.ok).toBeGreaterThan(50)
   })
 
-  it('the fixed seeds cover every workload, every habit and every kind of fault', () => {
+  it('the fixed seeds cover every workload, every habit, every load and every kind of fault', () => {
     const plans = seeds.map((seed) => planOf(seed))
     expect(new Set(plans.flatMap(({ workloads }) => workloads))).toEqual(new Set(workloadNames))
     expect(new Set(plans.flatMap((plan) => plan.habits))).toEqual(new Set(habits))
+    expect(new Set(plans.map(({ load }) => load))).toEqual(new Set(loads))
+    expect(plans.some(({ isShared }) => !isShared)).toBe(true)
     expect(new Set(plans.flatMap(({ faults }) => faults.map(({ kind }) => kind)))).toEqual(
       new Set(faultKinds),
     )

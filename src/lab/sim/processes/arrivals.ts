@@ -6,10 +6,15 @@ import type { Millis } from '../../../base/units.js'
 import { defaultTimeoutMs } from './check-calls.js'
 import type { Call, Client } from './history.js'
 import { type Operation, pick } from './plan.js'
-import { isOpen, type Workload, type WorkloadContext } from './workloads/workload.js'
+import {
+  isOpen,
+  steadyKeyOf,
+  steadyPrefix,
+  type Workload,
+  type WorkloadContext,
+} from './workloads/workload.js'
 
 const arrivalsMs: Millis = 40_000
-const steadyPrefix = 'steady-'
 /** A queue may grow for one timeout before it counts as an overload, and its calls then have one more. */
 const waitMsMax: Millis = 2 * defaultTimeoutMs
 /** Arrivals are steady if no gap between them is longer than this. */
@@ -22,7 +27,7 @@ export async function arrive(
 ): Promise<void> {
   const gapMs = arrivalsMs / calls
   const workMs = gapMs * (1.3 + 0.4 * random())
-  const step = { client, key: steadyPrefix + index, random, valueBytes, workMs }
+  const step = { client, key: steadyKeyOf({ index }), random, valueBytes, workMs }
   const queued = random() < 0.8 ? workload.queuedActions : undefined
   const actions = queued === undefined ? workload.actions : [pick(random, queued)]
   const started: unknown[] = []

@@ -1,10 +1,13 @@
 // The application processes of a run. Each has a slot, in which a new process takes its place after it has
-// closed the cluster or was killed.
+// closed the cluster or was killed. If the cluster is not shared, the first client owns it, and the others are
+// threads of the same process.
 
+import type { AnyCluster, ClusterHandle } from '../../../client/api/api.js'
 import type { Client, History } from './history.js'
 import type { ClientPlan, Plan } from './plan.js'
 import type { Program } from './system/library.js'
 import type { System } from './system/system.js'
+import { type Process, Thread } from './system/thread.js'
 
 export interface Programs {
   readonly current: Program
@@ -12,6 +15,25 @@ export interface Programs {
 }
 
 const reopenMs = 500
+/** The handle that the owning thread of each process passes to its workers. */
+const handles = new WeakMap<Process, ClusterHandle>()
+
+/** Opens the cluster in a client's thread. */
+export function openAsClient(
+  { thread, usesSocket }: Pick<Client, 'thread' | 'usesSocket'>,
+  plan: Plan,
+): Promise<AnyCluster> {
+  const { system, process } = thread
+  const { Cluster } = process.program.library
+  const log = (level: string, text: string) => system.note(`${thread.name} ${level}: ${text}`)
+  const options = { ...plan.options, dir: `${system.dir}/data`, log }
+  if (plan.isShared) return Cluster.open({ ...options, shared: usesSocket ? { memory: 'socket' } : true })
+  if (thread.id > 0) return Cluster.attach(handles.get(process) as ClusterHandle)
+  return Cluster.open(options).then((cluster) => {
+    handles.set(process, cluster.handle())
+    return cluster as unknown as AnyCluster
+  })
+}
 
 export class Clients {
   /** A slot is empty while its process is starting or closing. */
@@ -35,27 +57,29 @@ export class Clients {
   start(slot: number): void {
     const { system, plan, programs } = this
     const { usesSocket, isPrevious: startsPrevious } = plan.clients[slot] as ClientPlan
+    const owner = plan.isShared || slot === 0 ? undefined : this.slots[0]?.thread
+    // The owning thread starts its workers once it has opened the cluster.
+    if (!plan.isShared && slot > 0 && owner === undefined) return
     const starts = this.starts[slot] ?? 0
     this.starts[slot] = starts + 1
     const previous = startsPrevious === (starts % 2 === 0) ? programs.previous : undefined
-    const isPrevious = previous !== undefined
-    const kind = `${isPrevious ? 'old-' : ''}${usesSocket ? 'socket' : 'mapped'}`
-    const thread = system.spawn(kind, previous ?? programs.current)
-    const options = {
-      ...plan.options,
-      dir: `${system.dir}/data`,
-      shared: usesSocket ? ({ memory: 'socket' } as const) : true,
-      log: (level: string, text: string) => system.note(`${thread.name} ${level}: ${text}`),
-    }
+    const route = usesSocket ? 'socket' : 'mapped'
+    const kind = `${previous === undefined ? '' : 'old-'}${plan.isShared ? route : 'owner'}`
+    const thread = owner
+      ? new Thread(system, owner.process, owner)
+      : system.spawn(kind, previous ?? programs.current)
+    const isPrevious = thread.process.program !== programs.current
     const open = async () => {
       const from = system.now
       try {
-        const cluster = await thread.process.program.library.Cluster.open(options)
+        const cluster = await openAsClient({ thread, usesSocket }, plan)
         const leftAt = Number.POSITIVE_INFINITY
         const client: Client = { thread, cluster, usesSocket, isPrevious, openedAt: system.now, leftAt }
         this.history.clients.push(client)
         this.slots[slot] = client
         this.onOpen(client)
+        if (!plan.isShared && slot === 0)
+          for (let other = 1; other < plan.clients.length; other++) this.start(other)
       } catch (error) {
         const text = `${thread.name} cannot open the cluster: ${(error as Error).message}`
         system.note(text)
@@ -69,6 +93,14 @@ export class Clients {
   kill(slot: number): void {
     this.leave(slot).thread.kill()
     this.start(slot)
+  }
+
+  /** Kills the process that owns the nodes, with all of its clients, and starts it again. */
+  killOwner(): void {
+    const { thread } = this.slots[0] as Client
+    for (const [slot, client] of this.slots.entries()) if (client !== undefined) this.leave(slot)
+    thread.kill()
+    this.start(0)
   }
 
   /** Closes the cluster without waiting for the calls in flight, and exits. */

@@ -48,6 +48,12 @@ export const knownFaults: readonly KnownFault[] = [
     matches: ({ text }) => text.endsWith('RelayedCalls.sent'),
   },
   {
+    name: 'The updates and transactions that queue up for one key are not shed.',
+    seed: 2_000_031,
+    checks: ['a growing queue is not shed'],
+    matches: ({ calls: [call] }) => call?.name === 'slowUpdate' || call?.name === 'transaction',
+  },
+  {
     name: 'Updates that write nothing prolong the default timeout of calls for other keys.',
     seed: 111_677,
     checks: waitChecks,

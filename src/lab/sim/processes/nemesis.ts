@@ -140,6 +140,7 @@ export class Nemesis {
         if (threadOf(node) !== main) return threadOf(node).kill()
         return void main.post(0, () => cluster.ring.nodes.includes(node) && cluster.faults.kill(node))
       case 'kill-holder':
+        if (!this.plan.isShared) return this.killOwner(fault, name)
         this.beginUntil(fault, name, isReplaced)
         return main.kill()
       case 'hand-over':
@@ -148,6 +149,13 @@ export class Nemesis {
       default:
         return this.changeRing(fault, holder, node)
     }
+  }
+
+  private killOwner(fault: Fault, name: string): void {
+    const { clients } = this
+    if (clients.slots[0] === undefined) return
+    this.beginUntil(fault, name, () => clients.areAllOpen)
+    clients.killOwner()
   }
 
   private changeRing(fault: Fault, { cluster, threads }: Holder, node: number): void {

@@ -5,7 +5,7 @@ import type { Random } from '../../../base/random.js'
 import { arrive } from './arrivals.js'
 import type { Client, Disturbance, History } from './history.js'
 import { type Operation, type Plan, pick } from './plan.js'
-import { type Action, isOpen, keyName, type Step, type Workload } from './workloads/workload.js'
+import { type Action, burstPrefix, isOpen, keyName, type Step, type Workload } from './workloads/workload.js'
 
 interface Context {
   readonly plan: Plan
@@ -53,7 +53,7 @@ async function repeat(operation: Operation, client: Client, context: Context): P
   const stopAt = thread.system.now + plan.stormMs
   for (let count = 0; count < calls && isOpen(client) && thread.system.now < stopAt; count++) {
     const action = repeated ?? pick(random, workload.actions)
-    started.push(action(stepOf(shape === 'burst' ? `burst-${index}-${count}` : key)))
+    started.push(action(stepOf(shape === 'burst' ? `${burstPrefix}${index}-${count}` : key)))
     if (shape === 'chain') await started.at(-1)
     if (readsBack && isOpen(client)) await workload.read(stepOf(key))
     if (gapMs > 0) await thread.sleep(random() * gapMs)

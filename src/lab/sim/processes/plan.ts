@@ -38,7 +38,15 @@ const workloadWeights = {
 /** The same for wide seeds. Add a new workload at the end, because its position chooses its random stream. */
 const wideWorkloadWeights = {
   ...workloadWeights,
-  lists: 3,
+  lists: 2,
+  'changing-bucket': 3,
+  entries: 2,
+  maps: 1,
+  sets: 1,
+  'bounded-counters': 1,
+  ledger: 3,
+  messages: 1,
+  operator: 1,
 }
 export type WorkloadName = keyof typeof wideWorkloadWeights
 export const workloadNames = Object.keys(wideWorkloadWeights) as readonly WorkloadName[]
@@ -51,7 +59,7 @@ export const workloadNames = Object.keys(wideWorkloadWeights) as readonly Worklo
 export type Shape = 'chain' | 'pipeline' | 'burst' | 'sweep' | 'crowd' | 'arrivals'
 
 /**
- * What a run adds to its short operations: `long` chains, pipelines and bursts, `crowds` just before each
+ * What a run adds to its short operations: `long` chains, pipelines and bursts, `crowds` just before a
  * fault starts and ends, or `arrivals` that exceed the capacity of a queue. Only wide seeds have the last two.
  */
 export type Load = 'long' | 'crowds' | 'arrivals'
@@ -69,14 +77,13 @@ export const loads = weighted<Load>([
  * - `reading-updates`: some updates write nothing, and their functions may be slow.
  * - `failing-loaders`: half of the loaders fail, and most cached values soon expire.
  * - `evictions`: a cache's usual keys do not fit into its budget.
+ * - `aborts`: some calls pass a signal, which is soon aborted.
+ * - `explanations`: some calls ask for an explanation.
+ *
+ * Only wide seeds have the last two.
  */
-export const habits = [
-  'sequences',
-  'own-timeouts',
-  'reading-updates',
-  'failing-loaders',
-  'evictions',
-] as const
+const narrowHabits = ['sequences', 'own-timeouts', 'reading-updates', 'failing-loaders', 'evictions'] as const
+export const habits = [...narrowHabits, 'aborts', 'explanations'] as const
 export type Habit = (typeof habits)[number]
 
 /** Faults strike during the storm. The aftermath starts when the cluster has recovered. */
@@ -115,6 +122,8 @@ export interface Plan {
   /** Whether the run may use the whole API and every kind of load. Other runs stress the common calls. */
   readonly isWide: boolean
   readonly load: Load
+  /** If false, the first client owns the nodes, and the others are threads that attach to its cluster. */
+  readonly isShared: boolean
   /** Faults start only before this time. */
   readonly stormMs: Millis
   readonly options: ClusterOptions & { readonly nodes: number; readonly memory: number }
@@ -136,6 +145,7 @@ export interface Selection {
 const MiB = 2 ** 20
 const stormMs: Millis = 4_000
 const aftermathMs: Millis = 600
+const crowdedFaultsMax = 2
 const crowdBytesMax = 30_000
 const operationCallsMax = 300
 const operationBytesMax = 2 * MiB
@@ -170,32 +180,43 @@ export function planOf(seed: number, selection: Selection = {}): Plan {
   const style = seededRandom(seed, 8)
   const load = isWide ? pick(style, loads) : 'long'
   const isCrowded = load === 'crowds'
+  const isShared = !isWide || style() < 0.8
   const random = seededRandom(seed, 2)
   const options: Plan['options'] = {
     nodes: pick(random, [3, 3, 4]),
     partitions: 16,
     memory: pick(random, [16, 64, 64]) * MiB,
-    ...pick(random, [{}, {}, {}, { threads: 3 }, { threads: 3 }, { threads: pick(random, [0, 1]) }]),
+    ...pick(random, [
+      {},
+      {},
+      {},
+      { threads: 3 },
+      { threads: 3 },
+      { threads: pick(random, isShared ? [0, 1] : [1, 2]) },
+    ]),
     ...pick(random, [{}, {}, {}, { timeout: 1_000 }, { timeout: 2_500 }]),
     ...(random() < 0.08 && { routing: 'server' }),
   }
   // Each letter is a process with shared memory, or one that uses the socket.
   const clients = Array.from(pick(random, ['mm', 'mmm', 'ms', 'sm', 'msm', 'sms', 'ss']), (kind, at) => ({
-    usesSocket: kind === 's',
+    usesSocket: isShared && kind === 's',
     isPrevious: at === seed % 2,
   }))
   const setting = {
     seed,
     isWide,
     load,
+    isShared,
     stormMs,
     options,
     clients,
     diskMs: pick(random, [0.3, 0.3, 2, 8]),
     keys: pick(random, isCrowded ? [2, 3, 6] : [3, 12, 12, 24]),
     workloads: workloadsOf(random, isWide, load),
-    habits: habitsOf(seededRandom(seed, 7)),
-    faults: faultsOf(seededRandom(seed, 3), clients.length, isCrowded),
+    habits: habitsOf(seededRandom(seed, 7), isWide),
+    faults: faultsOf(seededRandom(seed, 3), clients.length, isCrowded).map((fault) =>
+      isShared ? fault : withinProcess(fault, clients.length),
+    ),
   }
   const kept = <T extends { index: number }>(all: readonly T[], indexes: ReadonlySet<number> | undefined) =>
     all.filter(({ index }) => indexes?.has(index) ?? true)
@@ -208,11 +229,11 @@ export function planOf(seed: number, selection: Selection = {}): Plan {
 
 function workloadsOf(random: Random, isWide: boolean, load: Load): WorkloadName[] {
   if (!isWide) return choose(random, workloadWeights, pick(random, [1, 1, 1, 2, 3]))
-  return choose(random, wideWorkloadWeights, pick(random, load === 'long' ? [1, 1, 2, 3] : [2, 3, 4]))
+  return choose(random, wideWorkloadWeights, pick(random, load === 'long' ? [1, 1, 2] : [1, 2, 2, 3]))
 }
 
-function habitsOf(random: Random): Habit[] {
-  return habits.filter((habit) => random() < (habit === 'sequences' ? 0.4 : 0.2))
+function habitsOf(random: Random, isWide: boolean): Habit[] {
+  return (isWide ? habits : narrowHabits).filter((habit) => random() < (habit === 'sequences' ? 0.4 : 0.2))
 }
 
 function faultsOf(random: Random, clients: number, isCrowded: boolean): Fault[] {
@@ -226,10 +247,21 @@ function faultsOf(random: Random, clients: number, isCrowded: boolean): Fault[] 
     if (random() < 0.7) add(0, 'busy-client', taskMs, (client + 0.5) / clients)
   if (random() < 0.06) return faults
   const kinds = choose(random, isCrowded ? evenly(faultWeights) : faultWeights, pick(random, [1, 1, 2, 2, 4]))
-  const gapMs = pick(random, isCrowded ? [1_500, 3_000] : [1_500, 5_000, 12_000])
+  const gapMs = pick(random, isCrowded ? [3_000, 5_000] : [1_500, 5_000, 12_000])
   for (let at = 400 + random() * 1_000; at < stormMs; at += random() * gapMs)
     add(at, pick(random, kinds), msMax * (0.4 + 0.6 * random()))
   return faults
+}
+
+/**
+ * Adapts a fault to a cluster in one process. It has no holder that could pause or hand over by itself, and
+ * only the attached threads come and go.
+ */
+function withinProcess(fault: Fault, clients: number): Fault {
+  if (fault.kind === 'pause-holder') return { ...fault, kind: 'pause-nodes' }
+  if (fault.kind === 'hand-over') return { ...fault, kind: 'kill-holder' }
+  const isOwner = fault.kind.endsWith('-client') && fault.target < 1 / clients
+  return isOwner ? { ...fault, target: fault.target + 1 / clients } : fault
 }
 
 type Setting = Omit<Plan, 'operations'>
@@ -261,7 +293,7 @@ function operationsOf(random: Random, plan: Setting): Operation[] {
     const calls = { chain: [60, 600], pipeline: [40, 400], burst: [200, 1_000], sweep: [plan.keys] }[shape]
     add(phase, at, shape, Math.ceil(pick(random, calls) * (0.5 + 0.5 * random())), 0.2)
   }
-  const gapMs = pick(random, [80, 300, 1_000])
+  const gapMs = pick(random, plan.isWide ? [200, 400, 1_000] : [80, 300, 1_000])
   for (const [phase, ms] of [['storm', stormMs] as const, ['aftermath', aftermathMs] as const]) {
     for (let at = 0; at < ms; at += random() * gapMs) {
       const shape = random() < 0.35 ? pick(random, shapes) : undefined
@@ -270,7 +302,7 @@ function operationsOf(random: Random, plan: Setting): Operation[] {
     add(phase, random() * aftermathMs, 'sweep', plan.keys, 0)
   }
   // Some applications load their data when they start.
-  if (random() < 0.25 && isLong) add('storm', 0, 'burst', 1_000, 0)
+  if (random() < 0.25 && !plan.isWide) add('storm', 0, 'burst', 1_000, 0)
   if (random() < 0.2 && isLong) addLong('aftermath', 0)
   // Sweeps and long operations are expensive, so they are spent on the faults.
   const faults = plan.faults.filter(({ kind }) => kind !== 'busy-client')
@@ -280,18 +312,18 @@ function operationsOf(random: Random, plan: Setting): Operation[] {
     const offsets = [-5 * random(), 100 * random(), spanMs * random(), spanMs - 1_000 * random()]
     return Math.max(0, at + pick(random, offsets))
   }
-  for (let count = pick(random, [1, 2, 4]); count > 0; count--) {
+  for (let count = pick(random, plan.isWide ? [1, 2] : [1, 2, 4]); count > 0; count--) {
     // Several processes sweep the same keys in quick succession.
     for (let left = 1 + randomBelow(random, 3), at = near(); left > 0; left--, at += 60 * random())
       add('storm', at, 'sweep', plan.keys, 0.3)
   }
-  if (isLong) for (let count = randomBelow(random, 4); count > 0; count--) addLong('storm', near())
+  if (isLong) for (let count = randomBelow(random, plan.isWide ? 3 : 4); count > 0; count--) addLong('storm', near())
   else all.push(...(plan.load === 'crowds' ? crowdsOf(random, plan, larger) : arrivalsOf(random, plan)))
   const inOrder = all.sort((a, b) => Number(b.phase === 'storm') - Number(a.phase === 'storm') || a.at - b.at)
   return inOrder.map((operation, index) => ({ ...operation, index }))
 }
 
-/** Each workload has a crowd at the start and the end of each fault, and one in the aftermath. */
+/** Each workload has a crowd at the start and the end of the first faults, and one in the aftermath. */
 function crowdsOf(random: Random, plan: Setting, larger: readonly number[]): Draft[] {
   const crowdsAt = (phase: Phase, time: Millis) =>
     plan.workloads.flatMap((workload) => {
@@ -308,6 +340,7 @@ function crowdsOf(random: Random, plan: Setting, larger: readonly number[]): Dra
     })
   const times = plan.faults
     .filter(({ kind }) => kind !== 'busy-client')
+    .slice(0, crowdedFaultsMax)
     .flatMap(({ at, ms, kind }) => [at, at + (kind.startsWith('pause-') ? ms : 300 * random())])
   return [...times.flatMap((at) => crowdsAt('storm', at)), ...crowdsAt('aftermath', random() * aftermathMs)]
 }

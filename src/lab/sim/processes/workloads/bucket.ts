@@ -1,18 +1,31 @@
-// Calls a bucket that is not exact, in either conflict mode, usually with the default quorums. In most seeds,
-// each process also keeps a copy of the bucket with a watch.
+// Calls a bucket that is not exact, in either conflict mode or in one that changes, usually with the default
+// quorums. In most seeds, each process also keeps a copy of the bucket with a watch.
 
 import type { Millis } from '../../../../base/units.js'
-import type { Bucket, ContextToken, PutOptions } from '../../../../client/api/api.js'
+import type { BucketOptions } from '../../../../client/api/api.js'
 import type { Conflicts } from '../../../../core/versions/object.js'
-import { type Call, type Client, nothing, type Request } from '../history.js'
+import type { Fail } from '../check-calls.js'
+import { type Call, type Client, nothing } from '../history.js'
 import { pick, weighted } from '../plan.js'
-import { checkRegister, precedes } from './register.js'
+import { BucketCalls } from './bucket-calls.js'
+import { BucketChanges } from './bucket-changes.js'
+import {
+  checkExpiry,
+  checkReports,
+  checkSiblings,
+  effectiveWrites,
+  expiriesOf,
+  type SiblingRules,
+} from './bucket-checks.js'
+import { BucketListings, indexes } from './bucket-listings.js'
+import { anyValue, checkRegister, precedes } from './register.js'
 import { WatchedCopy } from './watched-copy.js'
 import {
   type Action,
+  anyKey,
   chooseActions,
-  createValue,
-  idOf,
+  keyName,
+  rationed,
   readAll,
   type Step,
   type Value,
@@ -20,198 +33,228 @@ import {
   type WorkloadContext,
 } from './workload.js'
 
-/** Many siblings of larger values would exceed the limit on an object. */
-const siblingBytesMax = 2_000
-const ownTimeoutsMs: readonly (Millis | undefined)[] = [undefined, 100, 20_000]
-/** After a second, an update lets the later writes of its key pass. */
-const functionsMs: readonly Millis[] = [0, 0, 0, 10, 100, 1_200]
+interface Settings {
+  readonly isStrict: boolean
+  readonly isWatched: boolean
+  /** The conflict mode with which the bucket starts. */
+  readonly conflicts: Conflicts
+  readonly isIndexed: boolean
+  /** The change of the whole bucket that the seed makes, besides clears. */
+  readonly change: 'none' | 'drop' | 'makeExact' | 'properties'
+}
 
-type Write = (bucket: Bucket<Value>, options: WriteOptions | undefined, call: Call) => unknown
-type WriteOptions = Pick<PutOptions, 'pw' | 'timeout'>
+const shortTtlMs: Millis = 100
+/** A bucket refuses writes while it is dropped or converted, and from a drop until it is opened again. */
+const refusals = {
+  none: [],
+  properties: [],
+  makeExact: ['unavailable'],
+  drop: ['unavailable', 'bucket-dropped'],
+}
+
+function settingsOf({ random, plan }: WorkloadContext, mode: Conflicts | 'changing'): Settings {
+  const usual = { isStrict: random() < 0.25, isWatched: random() < 0.7, isIndexed: false }
+  if (mode === 'changing')
+    return { ...usual, conflicts: random() < 0.75 ? 'last-write-wins' : 'siblings', change: 'properties' }
+  if (!plan.isWide) return { ...usual, conflicts: mode, change: 'none' }
+  const isPlain = mode === 'last-write-wins'
+  const change = pick(random, ['none', 'none', 'none', 'drop', isPlain ? 'makeExact' : 'none'] as const)
+  return { ...usual, conflicts: mode, change, isIndexed: isPlain && random() < 0.5 }
+}
 
 export class BucketWorkload implements Workload {
-  readonly settings: { readonly isStrict: boolean; readonly isWatched: boolean }
+  readonly settings: Settings
   readonly actions: readonly Action[]
-  private readonly buckets = new Map<Client, Bucket<Value>>()
+  readonly queuedActions: readonly Action[] = [(step) => this.calls.update(step)]
+  readonly read: Action = (step) => this.calls.get(step)
+  private readonly calls: BucketCalls
+  private readonly listings: BucketListings
+  private readonly changes: BucketChanges
   private readonly copies = new Map<Client, WatchedCopy>()
-  /** The read whose context each write has passed. */
-  private readonly contexts = new Map<Call, Call>()
 
   constructor(
     private readonly context: WorkloadContext,
-    private readonly conflicts: Conflicts,
+    private readonly mode: Conflicts | 'changing',
   ) {
-    const { random } = context
-    this.settings = { isStrict: random() < 0.25, isWatched: random() < 0.7 }
-    const hasSiblings = conflicts === 'siblings'
-    this.actions = chooseActions(random, [
-      [6, (step) => this.put(step)],
-      [4, this.read],
-      [4, (step) => this.delete(step)],
-      [hasSiblings ? 8 : 3, (step) => (hasSiblings ? this.replace(step) : this.update(step))],
-      [1, (step) => this.getSync(step)],
-    ]).concat(hasSiblings || !context.plan.habits.includes('reading-updates') ? [] : this.readingUpdates)
+    const { random, plan } = context
+    this.settings = settingsOf(context, mode)
+    const { isStrict, isIndexed, change } = this.settings
+    const mayHaveSiblings = mode !== 'last-write-wins'
+    const calls = new BucketCalls(context, { isStrict, mayHaveSiblings, refusals: refusals[change] })
+    this.calls = calls
+    this.listings = new BucketListings(calls, isIndexed)
+    this.changes = new BucketChanges(calls)
+    const hasReadingUpdates = !mayHaveSiblings && plan.habits.includes('reading-updates')
+    this.actions = [
+      ...chooseActions(random, [
+        [6, (step) => calls.put(step)],
+        [4, this.read],
+        [4, (step) => calls.delete(step)],
+        [mayHaveSiblings ? 8 : 3, (step) => (mayHaveSiblings ? calls.replace(step) : calls.update(step))],
+        [1, (step) => calls.getSync(step)],
+      ]),
+      ...weighted<Action>([[hasReadingUpdates ? 8 : 0, (step) => calls.readByUpdate(step)]]),
+      ...(plan.isWide ? [...this.wideActions(), ...this.changeActions()] : []),
+    ]
+  }
+
+  private wideActions(): Action[] {
+    const { calls, listings, changes, mode } = this
+    const ownAction: Action = (step) =>
+      mode === 'last-write-wins' ? calls.put(step, { ttl: shortTtlMs }) : calls.update(step)
+    const table: [number, Action][] = [
+      [1, (step) => calls.has(step)],
+      [1, (step) => calls.getMany(step)],
+      [1, (step) => calls.putMany(step)],
+      [1, (step) => calls.deleteMany(step)],
+      [1, (step) => calls.put(step, { returnPrevious: true })],
+      [1, (step) => calls.delete(step, true)],
+      [1, ownAction],
+      [2, rationed(10, (step) => listings.list(step), this.read)],
+      [1, rationed(4, (step) => listings.count(step), this.read)],
+      [2, rationed(10, (step) => changes.clear(step), this.read)],
+    ]
+    return weighted(table.filter(() => this.context.random() < 0.5))
+  }
+
+  private changeActions(): Action[] {
+    const { changes, settings } = this
+    const actions: Record<Settings['change'], Action | undefined> = {
+      none: undefined,
+      drop: (step) => changes.drop(step, () => this.openBucket(step.client)),
+      makeExact: (step) => changes.makeExact(step),
+      properties: (step) => changes.reconfigure(step, () => this.writeUsualKeys(step)),
+    }
+    const action = actions[settings.change]
+    return action
+      ? weighted([[settings.change === 'properties' ? 6 : 1, rationed(4, action, this.read)]])
+      : []
+  }
+
+  private writeUsualKeys(step: Step): Promise<unknown> {
+    const write = (_: unknown, at: number) =>
+      this.calls[pick(step.random, ['put', 'replace', 'delete'] as const)]({ ...step, key: keyName(at) })
+    return Promise.all(Array.from({ length: this.context.plan.keys }, write))
+  }
+
+  private openBucket({ cluster }: Client) {
+    const { context, mode, settings } = this
+    // A process that restarts must not undo a change of the mode.
+    const keepsMode =
+      mode === 'changing' ? context.history.byKey(context.space).size > 0 : mode === 'siblings'
+    const options: BucketOptions<Value> = {
+      ...(!keepsMode && { conflicts: settings.conflicts }),
+      ...(settings.isIndexed && { indexes }),
+    }
+    return cluster.bucket<Value>(context.space, options)
   }
 
   open(client: Client): void {
-    const { conflicts, context } = this
-    const bucket = client.cluster.bucket<Value>(context.space, conflicts === 'siblings' ? {} : { conflicts })
-    this.buckets.set(client, bucket)
+    const { calls, context } = this
+    const bucket = this.openBucket(client)
+    calls.buckets.set(client, bucket)
+    if (this.mode === 'siblings' && context.plan.isWide) {
+      const merge = (a: Value, b: Value) => (a.id > b.id ? a : b)
+      calls.merging.set(client, client.cluster.bucket<Value>(context.space, { merge }))
+    }
     if (this.settings.isWatched) this.copies.set(client, new WatchedCopy(client, bucket, context.plan.keys))
   }
 
-  private call(
-    { client, key }: Step,
-    name: string,
-    act: (bucket: Bucket<Value>, call: Call) => unknown,
-    more: Partial<Request> = {},
-  ): Promise<Call> {
-    const { history, space } = this.context
-    const bucket = this.buckets.get(client) as Bucket<Value>
-    return history.record(client, { space, name, key, ...more }, (call) => act(bucket, call))
-  }
-
-  private get readOptions() {
-    return this.settings.isStrict ? { pr: 2 } : undefined
-  }
-
-  private get writeOptions() {
-    return this.settings.isStrict ? { pw: 2 } : undefined
-  }
-
-  /** Makes a write, with a `timeout` of its own in some seeds. */
-  private write(step: Step, name: string, more: Partial<Request>, act: Write): Promise<Call> {
-    const hasOwn = this.context.plan.habits.includes('own-timeouts')
-    const timeout = hasOwn ? pick(step.random, ownTimeoutsMs) : undefined
-    const options = timeout === undefined ? this.writeOptions : { ...this.writeOptions, timeout }
-    return this.call(step, name, (bucket, call) => act(bucket, options, call), {
-      ...more,
-      timeoutMs: timeout,
-    })
-  }
-
-  private newValue({ valueBytes }: Step): Value {
-    const bytes = this.conflicts === 'siblings' ? Math.min(valueBytes, siblingBytesMax) : valueBytes
-    return createValue(this.context.history.newId(), bytes)
-  }
-
-  readonly read = (step: Step, onContext?: (context: ContextToken | undefined) => void): Promise<Call> =>
-    this.call(step, 'get', async (bucket) => {
-      const { values, context } = await bucket.get(step.key, this.readOptions)
-      onContext?.(context)
-      return idsOf(values)
-    })
-
-  private getSync(step: Step): Promise<Call> {
-    return this.call(step, 'getSync', (bucket) => {
-      const result = bucket.getSync(step.key, this.readOptions)
-      return result && idsOf(result.values)
-    })
-  }
-
-  private put(step: Step, read?: Call, context?: ContextToken): Promise<Call> {
-    const value = this.newValue(step)
-    const request = { writes: value.id, mayFailWith: ['too-many-siblings'] }
-    return this.write(step, 'put', request, (bucket, options, call) => {
-      if (read !== undefined) this.contexts.set(call, read)
-      return bucket.put(step.key, value, context ? { ...options, context } : options)
-    })
-  }
-
-  private async replace(step: Step): Promise<void> {
-    let context: ContextToken | undefined
-    const read = await this.read(step, (found) => {
-      context = found
-    })
-    if (read.outcome === 'ok') await this.put(step, read, context)
-  }
-
-  private update(step: Step): Promise<Call> {
-    const value = this.newValue(step)
-    const act: Write = (bucket, options) => bucket.update(step.key, () => value, options)
-    return this.write(step, 'update', { writes: value.id }, act)
-  }
-
-  private get readingUpdates(): Action[] {
-    return weighted<Action>([[8, (step) => this.readByUpdate(step)]])
-  }
-
-  /** An update that writes nothing counts as a read of the value that its function has last received. */
-  private readByUpdate(step: Step): Promise<Call> {
-    const { client, key, random } = step
-    // Slow functions that queue up would exceed a fixed deadline.
-    const ms = this.context.plan.options.timeout === undefined ? pick(random, functionsMs) : 0
-    return this.call(step, 'readByUpdate', async (bucket) => {
-      let found = nothing
-      const look = (value: Value | undefined) => {
-        found = idOf(value)
-        return ms === 0 ? undefined : client.thread.sleep(ms).then(() => undefined)
-      }
-      await bucket.update(key, look, this.writeOptions)
-      return [found]
-    })
-  }
-
-  private delete(step: Step): Promise<Call> {
-    return this.write(step, 'delete', { writes: nothing }, (bucket, options) =>
-      bucket.delete(step.key, options),
-    )
-  }
-
   async audit(client: Client, isFirst: boolean): Promise<void> {
-    await readAll(this.context, client, isFirst, this.read)
+    const { context } = this
+    if (this.mode === 'changing') await this.changes.settle(client)
+    await readAll(context, client, isFirst, this.read)
+    if (context.plan.isWide && isFirst) {
+      const step = { client, key: anyKey, random: context.random, valueBytes: 0 }
+      await Promise.all([this.listings.list(step, ''), this.listings.count(step)])
+    }
     const difference = await this.copies.get(client)?.difference()
-    if (difference !== undefined) this.context.fail("a watcher's copy differs from the bucket", difference)
+    if (difference !== undefined) context.fail("a watcher's copy differs from the bucket", difference)
   }
 
   /** With a fallback, a sloppy quorum can miss a write until its hints are delivered. */
   private readonly mustSee = (read: Call, write: Call): boolean => {
     const { history, plan } = this.context
-    const hasFallback = plan.options.nodes > 3 || plan.faults.some(({ kind }) => kind === 'change-ring')
-    const isStrict = this.settings.isStrict && read.name !== 'readByUpdate'
-    return isStrict || !hasFallback || history.isCalm(read) || history.isCalm(write)
+    const hasFallback =
+      plan.options.nodes > 3 ||
+      this.mode === 'changing' ||
+      plan.faults.some(({ kind }) => kind === 'change-ring')
+    if (!hasFallback || write.name === 'clearBucket' || write.name === 'dropBucket') return true
+    // The clear of a prefix deletes the keys that its own listing finds.
+    if (write.name === 'clearPrefix') return history.isCalm(write)
+    const isStrict = this.settings.isStrict && /^(get|getSync|getMany|has)$/.test(read.name)
+    return isStrict || history.isCalm(read) || history.isCalm(write)
+  }
+
+  private get siblingRules(): SiblingRules {
+    const { history } = this.context
+    const covers = (write: Call, put: Call) =>
+      this.calls.facts.covered.get(write)?.includes(put.writes ?? nothing) === true
+    const modeOf = (write: Call) => this.changes.modeOf(write, this.settings.conflicts)
+    const removes = (write: Call, put: Call) => {
+      if (write.name === 'clearBucket' || write.name === 'dropBucket') return precedes(put, write)
+      const mode = modeOf(write)
+      if (mode === undefined) return false
+      // A delete without a context removes what its coordinator has, which beside a fault may not be all.
+      const isBlind = write.writes === nothing || mode === 'last-write-wins'
+      return isBlind ? precedes(put, write) && history.isCalm(write) : covers(write, put)
+    }
+    // An update replaces all the siblings that were merged for it, and a later mode may hide any but the last.
+    const mayRemove = (write: Call, put: Call) =>
+      write.writes === nothing || /update$/i.test(write.name) || this.mode === 'changing'
+        ? !precedes(write, put)
+        : covers(write, put)
+    return { mustSee: this.mustSee, removes, mayRemove }
+  }
+
+  private checkReads(calls: readonly Call[], fail: Fail): void {
+    const { history } = this.context
+    if (this.mode !== 'last-write-wins') return checkSiblings(calls, this.siblingRules, fail)
+    const keepsPlace = (write: Call) => write.error?.code === 'aborted-in-flight' && history.isCalm(write)
+    const rules = { isCache: false, mustSee: this.mustSee, keepsPlace }
+    checkRegister([...calls, ...expiriesOf(calls, this.calls.facts)], rules, fail)
   }
 
   check(): void {
-    const { history, space, fail } = this.context
-    for (const calls of history.byKey(space).values()) {
-      if (this.conflicts === 'siblings') this.checkSiblings(calls)
-      else checkRegister(calls, { isCache: false, mustSee: this.mustSee }, fail)
-    }
-  }
-
-  /** A read returns the values that were written and not replaced, and no others. */
-  private checkSiblings(calls: readonly Call[]): void {
-    const { history, fail } = this.context
-    const writes = calls.filter(({ writes, outcome }) => writes !== undefined && outcome !== 'refused')
-    const puts = new Map(writes.map((write) => [write.writes, write]))
-    puts.delete(nothing)
-    const covers = (write: Call, put: Call) =>
-      this.contexts.get(write)?.found?.includes(put.writes ?? nothing)
-    // A delete without a context removes what its coordinator has, which beside a fault may not be all.
-    const removes = (write: Call, put: Call) =>
-      write.writes === nothing ? precedes(put, write) && history.isCalm(write) : covers(write, put)
-    const mayRemove = (write: Call, put: Call) =>
-      write.writes === nothing ? !precedes(write, put) : covers(write, put)
-    const removers = new Map(
-      [...puts.values()].map((put) => [put, writes.filter((write) => mayRemove(write, put))]),
+    const { history, space, plan, fail } = this.context
+    const { facts } = this.calls
+    const all = [...history.byKey(space)]
+    const byKey = new Map(all.filter(([key]) => !key.endsWith(anyKey)))
+    const clears = all.flatMap(([key, calls]) =>
+      key.endsWith(anyKey) ? calls.filter(({ writes }) => writes === nothing) : [],
     )
-    for (const read of calls) {
-      if (read.found === undefined) continue
-      const isSeen = (write: Call) =>
-        write.outcome === 'ok' && write.end < read.start && this.mustSee(read, write)
-      if (read.found.some((id) => id !== nothing && !puts.has(id))) fail('a value was never written', read)
-      for (const [put, others] of removers) {
-        if (read.found.includes(put.writes ?? nothing)) {
-          const later = others.find((write) => isSeen(write) && removes(write, put))
-          if (later !== undefined) fail('a replaced sibling returns', put, later, read)
-        } else if (!others.some(({ start }) => start < read.end) && isSeen(put))
-          fail('a sibling is lost', put, read)
+    const listed = this.listings.checkAndSplit(byKey.keys())
+    for (const [key, own] of byKey) {
+      const removals = clears.filter((clear) => key.startsWith(clear.key.slice(0, -1)))
+      const calls = [...own, ...removals, ...(listed.get(key) ?? [])].sort((a, b) => a.start - b.start)
+      byKey.set(key, calls)
+      this.checkReads(calls, fail)
+      checkExpiry(calls, facts, fail)
+      if (plan.isWide && this.mode !== 'changing') checkReports(calls, facts, history, fail)
+    }
+    this.checkCounts(byKey)
+  }
+
+  /** A count is exact for the keys that are not written during the call. */
+  private checkCounts(byKey: ReadonlyMap<string, readonly Call[]>): void {
+    for (const [call, { count, covers }] of this.listings.counts) {
+      let [least, most] = [0, 0]
+      for (const [key, calls] of byKey) {
+        if (!covers(key)) continue
+        const writes = effectiveWrites(calls).filter(({ start }) => start < call.end)
+        const isWritten = writes.some(({ end, outcome }) => end > call.start || outcome !== 'ok')
+        const mayFind = (id: number) => {
+          let isLegal = true
+          this.checkReads([...writes, { ...call, found: [id] }], () => {
+            isLegal = false
+          })
+          return isLegal
+        }
+        if (!isWritten && !mayFind(nothing)) least++
+        if (isWritten || mayFind(anyValue)) most++
       }
+      if (count < least || count > most)
+        this.context.fail('a count is wrong', call, `expected ${least} to ${most}`)
     }
   }
-}
-
-function idsOf(values: readonly Value[]): number[] {
-  return values.length === 0 ? [nothing] : values.map(idOf)
 }

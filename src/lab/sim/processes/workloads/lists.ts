@@ -5,10 +5,11 @@ import type { Bucket } from '../../../../client/api/api.js'
 import { checkHistory, type Call as ListCall, type Lists } from '../../transactions/history.js'
 import type { Call, Client } from '../history.js'
 import { pick } from '../plan.js'
+import { drawWaits, type WaitOptions } from './call-options.js'
 import {
   type Action,
   chooseActions,
-  keyName,
+  partnerOf,
   readAll,
   type Step,
   type Workload,
@@ -25,8 +26,12 @@ interface Access {
 export class ListWorkload implements Workload {
   readonly settings = {}
   readonly actions: readonly Action[]
+  readonly queuedActions: readonly Action[] = [
+    (step) => this.update(step),
+    (step) => this.transact(step, true),
+  ]
   /** The checker compares every pair of calls. */
-  readonly callsMax = { chain: 30, pipeline: 30, burst: 150 }
+  readonly callsMax = { chain: 30, pipeline: 30, burst: 150, crowd: 10 }
   private readonly accesses = new Map<Call, Access>()
   private readonly final = new Map<string, List>()
 
@@ -41,17 +46,23 @@ export class ListWorkload implements Workload {
 
   /** `act` gets the element to append, and returns the lists that the call has read. */
   private call(
-    { client, key }: Step,
+    step: Step,
     name: string,
     appends: readonly string[],
-    act: (bucket: Bucket<List>, element: string) => Promise<Lists>,
+    act: (bucket: Bucket<List>, element: string, waits?: WaitOptions) => Promise<Lists>,
   ): Promise<Call> {
-    const { history, space } = this.context
+    const { history, space, plan } = this.context
+    const { client, key } = step
     const id = history.newId()
-    return history.record(client, { space, name, key, writes: id }, async (call) => {
+    const waits = plan.isWide && appends.length > 0 ? drawWaits(step, plan) : undefined
+    return history.record(client, { ...waits?.request, space, name, key, writes: id }, async (call) => {
       const access: Access = { appends, reads: new Map() }
       this.accesses.set(call, access)
-      access.reads = await act(client.cluster.bucket<List>(space, { exact: true }), String(id))
+      access.reads = await act(
+        client.cluster.bucket<List>(space, { exact: true }),
+        String(id),
+        waits?.options,
+      )
     })
   }
 
@@ -64,26 +75,31 @@ export class ListWorkload implements Workload {
     )
 
   private update(step: Step): Promise<Call> {
-    return this.call(step, 'update', [step.key], async (bucket, element) => {
-      const { value } = await bucket.update(step.key, (list = []) => [...list, element])
+    const { client, key, workMs } = step
+    return this.call(step, workMs ? 'slowUpdate' : 'update', [key], async (bucket, element, waits) => {
+      const append = (list: List = []) =>
+        workMs ? client.thread.sleep(workMs).then(() => [...list, element]) : [...list, element]
+      const { value } = await bucket.update(key, append, waits)
       return new Map([[step.key, value.slice(0, -1)]])
     })
   }
 
   private transact(step: Step, isWriting: boolean): Promise<Call> {
     const { client, key, random } = step
-    const isBurst = key.startsWith('burst')
-    const other = isBurst ? `${key}+` : keyName(Math.floor(random() * this.context.plan.keys))
-    const keys = [...new Set([key, other])]
-    const thinkMs = pick(random, [0, 0, 0, 10])
-    return this.call(step, 'transaction', isWriting ? keys : [], async (bucket, element) => {
+    const keys = [...new Set([key, partnerOf(step, this.context.plan)])]
+    const thinkMs = step.workMs ?? pick(random, [0, 0, 0, 10])
+    return this.call(step, 'transaction', isWriting ? keys : [], async (bucket, element, waits) => {
       let reads: Lists = new Map()
       const places = keys.map((each) => [bucket, each] as const)
-      await client.cluster.update(places, (lists) => {
-        reads = new Map(keys.map((each, at) => [each, lists[at] ?? []]))
-        const changes = isWriting ? lists.map((list = []) => [...list, element]) : undefined
-        return thinkMs === 0 ? changes : client.thread.sleep(thinkMs).then(() => changes)
-      })
+      await client.cluster.update(
+        places,
+        (lists) => {
+          reads = new Map(keys.map((each, at) => [each, lists[at] ?? []]))
+          const changes = isWriting ? lists.map((list = []) => [...list, element]) : undefined
+          return thinkMs === 0 ? changes : client.thread.sleep(thinkMs).then(() => changes)
+        },
+        waits,
+      )
       return reads
     })
   }

@@ -22,15 +22,19 @@ export class LockWorkload implements Workload {
   readonly settings = { ttl: 2_000 }
   readonly read: Action = (step) => this.lock(step, ['lock-timeout'])
   readonly actions: readonly Action[] = [this.read]
-  readonly callsMax = { chain: 20, pipeline: 10, burst: 100 }
+  readonly callsMax = { chain: 20, pipeline: 10, burst: 100, crowd: 5 }
   private readonly tenures = new Map<Call, Tenure>()
 
   constructor(private readonly context: WorkloadContext) {}
 
-  private lock({ client, key, random }: Step, mayFailWith: readonly string[]): Promise<Call> {
+  private lock(
+    { client, key, random, workMs: givenMs }: Step,
+    mayFailWith: readonly string[],
+  ): Promise<Call> {
     const { history, space } = this.context
-    const workMs = pick(random, [0, 5, 5, 30, workMsMax]) * random()
-    return history.record(client, { space, name: 'lock', key, boundMs, mayFailWith }, (call) => {
+    const workMs = givenMs ?? pick(random, [0, 5, 5, 30, workMsMax]) * random()
+    const request = { space, name: 'lock', key, boundMs: boundMs + (givenMs ?? 0), mayFailWith }
+    return history.record(client, request, (call) => {
       const work = async ({ token }: { token: number }) => {
         const tenure = { token, from: history.tick(), until: Number.POSITIVE_INFINITY }
         this.tenures.set(call, tenure)

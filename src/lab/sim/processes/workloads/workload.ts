@@ -5,7 +5,7 @@ import type { Random } from '../../../../base/random.js'
 import type { Millis } from '../../../../base/units.js'
 import type { Fail } from '../check-calls.js'
 import { type Client, type History, nothing } from '../history.js'
-import { type Plan, type Shape, weighted } from '../plan.js'
+import { type Operation, type Plan, type Shape, weighted } from '../plan.js'
 
 export interface Step {
   readonly client: Client
@@ -44,19 +44,47 @@ export interface WorkloadContext {
   readonly fail: Fail
 }
 
+const rationMs: Millis = 8_000
+/** The bound of a call that concerns a whole bucket: the minute of `count` and `clear`, and one more request. */
+export const wholeBucketMsMax: Millis = 65_000
+
 /** Returns the first action and a random subset of the others, each repeated by its weight. */
 export function chooseActions(random: Random, table: readonly (readonly [number, Action])[]): Action[] {
   return weighted(table.filter((_, at) => at === 0 || random() < 0.6))
+}
+
+/** Limits an expensive action to `countMax` calls in each period. Further steps take the other action. */
+export function rationed(countMax: number, action: Action, other: Action): Action {
+  let [period, count] = [0, 0]
+  return (step) => {
+    const current = Math.floor(step.client.thread.system.now / rationMs)
+    if (current > period) [period, count] = [current, 0]
+    return ++count > countMax ? other(step) : action(step)
+  }
 }
 
 export function isOpen({ leftAt, thread }: Client): boolean {
   return leftAt > thread.system.now
 }
 
+/** The prefixes of the usual keys, the keys of bursts, and the keys of steady arrivals. */
 export const keyPrefix = 'key-'
+export const burstPrefix = 'burst-'
+export const steadyPrefix = 'steady-'
+/** A call that concerns all keys with a prefix is recorded under that prefix, followed by this. */
+export const anyKey = '*'
 
 export function keyName(number: number): string {
   return keyPrefix + number
+}
+
+export function steadyKeyOf({ index }: Pick<Operation, 'index'>): string {
+  return steadyPrefix + index
+}
+
+/** Draws a second key for a call, which may be the step's own. The calls of a burst do not share keys. */
+export function partnerOf({ key, random }: Step, plan: Plan): string {
+  return key.startsWith(burstPrefix) ? `${key}+` : keyName(Math.floor(random() * plan.keys))
 }
 
 const readsAtOnce = 50

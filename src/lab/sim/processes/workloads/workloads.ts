@@ -5,10 +5,16 @@ import { checkShedding } from '../arrivals.js'
 import { type WorkloadName, workloadNames } from '../plan.js'
 import { BucketWorkload } from './bucket.js'
 import { CacheWorkload } from './cache.js'
+import { boundedCounterModel, mapModel, setModel } from './collection-models.js'
 import { CounterWorkload } from './counters.js'
+import { entryModel } from './entry-model.js'
 import { ExactWorkload } from './exact.js'
+import { LedgerWorkload } from './ledger.js'
 import { ListWorkload } from './lists.js'
 import { LockWorkload } from './locks.js'
+import { MessageWorkload } from './messages.js'
+import { ModelWorkload } from './model.js'
+import { OperatorWorkload } from './operator.js'
 import type { Workload, WorkloadContext } from './workload.js'
 
 const workloads: Record<WorkloadName, (context: WorkloadContext) => Workload> = {
@@ -20,6 +26,14 @@ const workloads: Record<WorkloadName, (context: WorkloadContext) => Workload> = 
   lists: (context) => new ListWorkload(context),
   counters: (context) => new CounterWorkload(context),
   locks: (context) => new LockWorkload(context),
+  'changing-bucket': (context) => new BucketWorkload(context, 'changing'),
+  entries: (context) => new ModelWorkload(context, entryModel),
+  maps: (context) => new ModelWorkload(context, mapModel),
+  sets: (context) => new ModelWorkload(context, setModel),
+  'bounded-counters': (context) => new ModelWorkload(context, boundedCounterModel),
+  ledger: (context) => new LedgerWorkload(context),
+  messages: (context) => new MessageWorkload(context),
+  operator: (context) => new OperatorWorkload(context),
 }
 
 export function createWorkload(name: WorkloadName, run: Omit<WorkloadContext, 'space' | 'random'>): Workload {

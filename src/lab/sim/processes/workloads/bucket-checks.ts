@@ -1,0 +1,124 @@
+// The guarantees of a bucket that is not exact, beyond those of register.ts: siblings, expiry, the `existed`
+// of a write, and counts. Each function takes the calls of one key, in the order of their starts.
+
+import type { Millis } from '../../../../base/units.js'
+import type { Fail } from '../check-calls.js'
+import { type Call, type History, nothing } from '../history.js'
+import type { BucketFacts } from './bucket-calls.js'
+import { anyValue, precedes } from './register.js'
+
+export interface SiblingRules {
+  mustSee(read: Call, write: Call): boolean
+  /** Whether the write has certainly removed the value of the put. */
+  removes(write: Call, put: Call): boolean
+  mayRemove(write: Call, put: Call): boolean
+}
+
+/** A plain put may report a value that was deleted "a moment earlier". */
+const momentMs: Millis = 1_000
+/** The wall clock has whole milliseconds. */
+const expirySlackMs: Millis = 2
+
+export function effectiveWrites(calls: readonly Call[]): Call[] {
+  return calls.filter(({ writes, outcome }) => writes !== undefined && outcome !== 'refused')
+}
+
+/** A read returns the values that were written and not replaced, and no others. */
+export function checkSiblings(calls: readonly Call[], rules: SiblingRules, fail: Fail): void {
+  const writes = effectiveWrites(calls)
+  const puts = new Map(writes.map((write) => [write.writes, write]))
+  puts.delete(nothing)
+  const removers = new Map(
+    [...puts.values()].map((put) => [
+      put,
+      writes.filter((write) => write !== put && rules.mayRemove(write, put)),
+    ]),
+  )
+  for (const read of calls) {
+    const { found } = read
+    if (found === undefined) continue
+    const isSeen = (write: Call) =>
+      write.outcome === 'ok' && write.end < read.start && rules.mustSee(read, write)
+    const removerOf = (put: Call) =>
+      removers.get(put)?.find((write) => isSeen(write) && rules.removes(write, put))
+    if (found[0] === anyValue) {
+      const earlier = [...puts.values()].filter(({ start }) => start < read.end)
+      if (earlier.every(removerOf)) fail('a replaced sibling returns', ...earlier.slice(-1), read)
+      continue
+    }
+    if (found.some((id) => id !== nothing && !puts.has(id))) fail('a value was never written', read)
+    for (const [put, others] of removers) {
+      if (found.includes(put.writes ?? nothing)) {
+        const later = removerOf(put)
+        if (later !== undefined) fail('a replaced sibling returns', put, later, read)
+      } else if (!others.some(({ start }) => start < read.end) && isSeen(put))
+        fail('a sibling is lost', put, read)
+    }
+  }
+}
+
+/** Returns the expiries of the puts with a `ttl`, as writes that remove a value but replace nothing. */
+export function expiriesOf(calls: readonly Call[], { ttls }: BucketFacts): Call[] {
+  return calls.filter((call) => ttls.has(call)).map((put) => ({ ...put, name: 'expiry', writes: nothing }))
+}
+
+export function checkExpiry(calls: readonly Call[], { ttls }: BucketFacts, fail: Fail): void {
+  for (const put of calls.filter((call) => ttls.has(call) && call.outcome === 'ok')) {
+    const expiredAt = put.endedAt + (ttls.get(put) as Millis) + expirySlackMs
+    const read = calls.find(
+      ({ startedAt, found }) => startedAt > expiredAt && found?.includes(put.writes ?? nothing),
+    )
+    if (read !== undefined) fail('an expired value is returned', put, read)
+  }
+}
+
+/** While no node fails, `existed` and `previous` are accurate for writes that are made one after another. */
+export function checkReports(calls: readonly Call[], facts: BucketFacts, history: History, fail: Fail): void {
+  const writes = effectiveWrites(calls)
+  const isSound = (write: Call) => write.outcome === 'ok' && !meetsFailure(write, history)
+  for (const [at, write] of writes.entries()) {
+    const [report, last] = [facts.reports.get(write), writes[at - 1]]
+    if (report === undefined || !isSound(write) || (last && (!isSound(last) || facts.ttls.has(last))))
+      continue
+    const isInOrder = (other: Call, place: number) => {
+      if (place < at - 1) return precedes(other, last as Call)
+      return place === at || (place < at ? precedes(other, write) : precedes(write, other))
+    }
+    if (!writes.every(isInOrder)) continue
+    const id = last?.writes ?? nothing
+    const isPlainPut = write.writes !== nothing && report.previous === undefined
+    const mayLag =
+      isPlainPut && last !== undefined && id === nothing && write.startedAt < last.endedAt + momentMs
+    const isWrong = report.existed !== (id !== nothing) || report.previous?.includes(id) === false
+    if (isWrong && !mayLag)
+      fail('a write misreports the value before it', ...(last ? [last] : []), write, JSON.stringify(report))
+  }
+  checkConcurrentDeletes(writes, facts, history, fail)
+}
+
+/** If several clients delete the same value, at most one of them is told that it existed. */
+function checkConcurrentDeletes(
+  writes: readonly Call[],
+  { reports }: BucketFacts,
+  history: History,
+  fail: Fail,
+): void {
+  const puts = writes.filter((write) => write.writes !== nothing)
+  const winners = writes.filter(
+    (write) => write.writes === nothing && reports.get(write)?.existed && history.isCalm(write),
+  )
+  const asksForValue = (write: Call) => reports.get(write)?.previous !== undefined
+  for (const [at, first] of winners.entries()) {
+    const second = winners[at + 1]
+    if (second === undefined) continue
+    const rivals = writes.filter((write) => write.start < second.end && first.start < write.end)
+    const isOutside = (put: Call) =>
+      (precedes(put, first) && precedes(put, second)) || (precedes(first, put) && precedes(second, put))
+    if (rivals.every((write) => asksForValue(write) === asksForValue(first)) && puts.every(isOutside))
+      fail('two deletes report the same value', first, second)
+  }
+}
+
+function meetsFailure({ startedAt, endedAt }: Call, history: History): boolean {
+  return history.during(startedAt, endedAt).some(({ kind, isMild }) => !isMild && !kind.endsWith('-client'))
+}
