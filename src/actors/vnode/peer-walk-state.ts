@@ -26,7 +26,7 @@ export interface PeerWalk {
   readonly place: number
   /** The remaining peers, starting with the current one. Empty when the walk is over. */
   readonly peers: WalkedPeer[]
-  /** If false, the walk skips nodes that are full or that the supervisor has marked as failed. */
+  /** If false, the walk skips nodes that the supervisor has marked as failed. */
   readonly waitsForFailed: boolean
   /** The current page holds keys greater than `after`. `next` is the `after` of the page that follows. */
   after: string

@@ -7,14 +7,14 @@
 
 import type { ErrorCode } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
-import type { Millis } from '../../base/units.js'
+import type { Millis, NodeId } from '../../base/units.js'
 import { vnodeAddress } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { PageFetched } from '../../core/protocol/pages.js'
 import type { Synced } from '../../core/protocol/sync.js'
 import { hashOf } from '../../core/ring/ring.js'
 import { modeOf } from '../../core/versions/encoded-object.js'
-import { acceptsWrites } from '../active-preference.js'
+import { acceptsWrites, isAlive } from '../active-preference.js'
 import { startCountOf, type VnodeTurn } from '../actor.js'
 import { noteLatency, noteTimeout } from './adaptive-timeout.js'
 import type { PeerWalk, WalkedPeer } from './peer-walk-state.js'
@@ -86,19 +86,26 @@ function nextPeer(state: VnodeState, walk: PeerWalk, turn: VnodeTurn): WalkedPee
   const isLate = turn.now > walk.begunAt + optionalMs
   for (let at = peers.length - 1; at >= 0; at--) {
     const { node, isOptional } = peers[at] as WalkedPeer
-    const nodeState = state.nodes[node]?.state
-    const isGivenUp = !walk.waitsForFailed && (nodeState === 'failed' || nodeState === 'full')
-    if (!isGivenUp && !(isOptional && isLate && !acceptsWrites(state, node))) continue
+    const isGivenUp = !walk.waitsForFailed && state.nodes[node]?.state === 'failed'
+    if (!isGivenUp && !(isOptional && isLate && !canCopyFrom(state, node, turn))) continue
     peers.splice(at, 1)
     noteUnsynced(state, [node])
   }
-  const at = peers.findIndex(({ node }) => acceptsWrites(state, node))
+  const at = peers.findIndex(({ node }) => canCopyFrom(state, node, turn))
   if (at < 0) return undefined
   const [peer] = peers.splice(at, 1) as [WalkedPeer]
   peers.unshift(peer)
   // Paging cannot be resumed on a different peer.
   if (peer !== current) walk.after = ''
   return peer
+}
+
+/**
+ * A peer whose disk is full still serves reads, and may have the only copy of a write. If this node's disk is
+ * full too, as it is when they share one, the walk waits for space instead of fetching what it cannot store.
+ */
+function canCopyFrom(state: VnodeState, node: NodeId, turn: VnodeTurn): boolean {
+  return acceptsWrites(state, node) || (isAlive(state, node) && turn.objects.log !== 'failed')
 }
 
 function askPeer(
@@ -253,5 +260,5 @@ export function walkPeersChanged(state: VnodeState, walk: PeerWalk, turn: VnodeT
   const [peer] = walk.peers
   if (peer === undefined || walk.request === 0 || walk.outstanding > 0 || !walk.copiesPages) return
   const isSameIncarnation = startCountOf(state, peer.node) === walk.startCount
-  if (!acceptsWrites(state, peer.node) || !isSameIncarnation) retryPeer(state, walk, turn)
+  if (!isAlive(state, peer.node) || !isSameIncarnation) retryPeer(state, walk, turn)
 }

@@ -15,7 +15,7 @@ import type { Millis, NodeId } from '../../../base/units.js'
 import { singleAddress, supervisorThread, vnodeAddress } from '../../../core/protocol/address.js'
 import type { Envelope } from '../../../core/protocol/envelope.js'
 import type { StartTransfer, TakenOver } from '../../../core/protocol/handoff.js'
-import { acceptsWrites } from '../../active-preference.js'
+import { acceptsWrites, isAlive } from '../../active-preference.js'
 import { nextRequest, startCountOf, type VnodeTurn } from '../../actor.js'
 import { closeRequest, startWalk } from '../peer-walk.js'
 import type { WalkedPeer } from '../peer-walk-state.js'
@@ -107,7 +107,7 @@ export function forwardingStarted(state: VnodeState, envelope: Envelope, turn: V
 function copyObjects(state: VnodeState, receiving: Receiving, copiesPages: boolean, turn: VnodeTurn): void {
   const { source, place } = receiving
   const others = otherReplicas(state)
-  const sources: NodeId[] = source === 0 ? others.filter((node) => acceptsWrites(state, node)) : [source]
+  const sources: NodeId[] = source === 0 ? others.filter((node) => isAlive(state, node)) : [source]
   if (source === 0)
     noteUnsynced(
       state,
