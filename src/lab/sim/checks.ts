@@ -51,8 +51,6 @@ const violationsMax = 20
  * (docs/internals/anti-entropy.md). This limit is one second less, as a safety margin.
  */
 const downSecondsMax = 9
-/** How long the nodes take to catch up after a crash. */
-const catchUpMsMax: Millis = 2_000
 
 export class Checks {
   readonly violations: Violation[] = []
@@ -108,20 +106,8 @@ export class Checks {
       const isStrict = write.isStrict && operation.isStrict
       // Without faults, no write goes to a fallback, so even a sloppy quorum consists of primaries.
       if (!isStrict && !this.nemesis.isCalm) return false
-      const copies = this.mayBeOnlyOnFullDisk(write) ? write.dw : write.w
-      return operation.r + copies > this.copies && this.oracle.survives(write)
+      return operation.r + write.w > this.copies && this.oracle.survives(write)
     })
-  }
-
-  /**
-   * After a crash, a node that catches up does not wait for a peer whose disk is full
-   * (docs/reference/guarantees.md). Until the faults end, only the durable copies of a write then count.
-   */
-  private mayBeOnlyOnFullDisk(write: SimWritten): boolean {
-    const { damages, fullDisks, isOver } = this.nemesis
-    const wasFull = (at: Millis) =>
-      fullDisks.some(({ from, until }) => from <= at + catchUpMsMax && until > at)
-    return !isOver && damages.some(({ at, kind }) => kind !== 'wipe' && at >= write.at && wasFull(at))
   }
 
   checkResponse(request: SimRequest, response: ClientMessage): void {

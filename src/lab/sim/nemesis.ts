@@ -50,8 +50,6 @@ const delayingKinds: ReadonlySet<FaultKind> = new Set([
 export class Nemesis {
   /** The faults that have destroyed data so far. */
   readonly damages: DataLoss[] = []
-  /** The periods in which a disk was full. */
-  readonly fullDisks: { readonly from: Millis; readonly until: Millis }[] = []
   readonly counts = new Map<FaultKind, number>()
   /** False once a fault has moved the wall clock. */
   clockIsTrue = true
@@ -251,7 +249,6 @@ export class Nemesis {
         return true
       case 'full-disk':
         faults.fullUntil = until
-        this.fullDisks.push({ from: this.world.now(), until })
         return true
       case 'rot':
         faults.rottenUntil = until
