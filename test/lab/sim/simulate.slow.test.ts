@@ -130,6 +130,13 @@ describe('a run', () => {
     const { failures } = simulate({ seeds: firstSeeds })
     expect(failures.map(({ command, violations }) => `${command}: ${violations[0]?.text}`)).toEqual([])
   })
+
+  it.each([
+    [992_434_058, 'the only copy of a write is on a full disk after a power failure'],
+    [27_120_056, 'a put from before a clear is coordinated after a put of the new generation'],
+  ])('finds no violation for seed %i, in which %s', (seed) => {
+    expect(runPlan(planOf(seed)).violations).toEqual([])
+  })
 })
 
 describe('a failing run', () => {
