@@ -1,19 +1,27 @@
 // Merges two replicas' objects for a key. The merge is commutative, associative and idempotent, so replicas
 // converge regardless of the order and number of merges.
 //
-// A sibling survives if both objects have it, or if the other object's clock has not seen its event. With
-// last-write-wins, only the sibling with the greatest (timestamp, actor, counter) survives, and that order
-// respects causality. Two copies of one event can differ only in their replica count (mode.ts). The greater
-// count, which has the greater encoding byte, wins.
+// A sibling survives if both objects have it, or if neither the other object's clock nor its watermark
+// (watermark.ts) covers it. With last-write-wins, only the sibling with the greatest (timestamp, actor,
+// counter) survives, and that order respects causality. Two copies of one event can differ only in their
+// replica count (mode.ts). The greater count, which has the greater encoding byte, wins.
 //
 // CRDT values are merged according to their type, in every bucket. Between a CRDT value and a plain value,
 // the later one wins.
 
 import { compareOrigins, mergeValues } from '../crdt/merge-values.js'
 import { type DataType, isEmptied, type Origin, originAndExpiry } from '../crdt/typed-value.js'
-import type { Conflicts, Dot, Sibling, StoredObject } from './object.js'
+import {
+  type Conflicts,
+  type Dot,
+  isLastWriteWins,
+  type Sibling,
+  type StoredObject,
+  type VersionVector,
+} from './object.js'
 import { timestampSeconds } from './timestamp.js'
 import { join, seen } from './vector.js'
+import { watermarkOf, withWatermark } from './watermark.js'
 
 /**
  * Merges two objects. Returns `local` itself if nothing changes, and `incoming` itself if it replaces `local`
@@ -28,7 +36,6 @@ export function merge(
     return local === undefined ? incoming : mergeTyped(local, incoming, conflicts)
   if (conflicts === 'last-write-wins') return mergeLatest(local, incoming)
   if (local === undefined) return incoming
-  const clock = join(local.clock, incoming.clock)
   const siblings: Sibling[] = []
   // `lost` means that a sibling of `local` is dropped or changed, and `behind` that a sibling of `incoming`
   // is outdated. `gained` means that `incoming` has a new sibling.
@@ -43,19 +50,33 @@ export function merge(
       continue
     }
     if (same !== undefined && same.encoding < sibling.encoding) behind = true
-    if (same !== undefined || !seen(incoming.clock, sibling.dot)) siblings.push(sibling)
+    if (same !== undefined || !hasReplaced(incoming, sibling)) siblings.push(sibling)
     else lost = true
   }
   for (const sibling of incoming.siblings) {
-    if (withDot(local.siblings, sibling.dot) !== undefined || seen(local.clock, sibling.dot)) continue
+    if (withDot(local.siblings, sibling.dot) !== undefined || hasReplaced(local, sibling)) continue
     siblings.push(sibling)
     gained = true
   }
+  const clock = mergedClock(local, incoming, siblings)
   if (!lost && !gained && clock === local.clock) return local
   // `incoming` has seen everything, so every surviving sibling is one of its own.
   if (clock === incoming.clock && siblings.length === incoming.siblings.length && !behind) return incoming
   if (gained) siblings.sort(byDot)
   return { clock, siblings }
+}
+
+/** Whether the object has superseded a sibling that it does not hold. */
+function hasReplaced(object: StoredObject, sibling: Sibling): boolean {
+  if (seen(object.clock, sibling.dot)) return true
+  const watermark = watermarkOf(object)
+  if (sibling.stamp !== watermark || !isLastWriteWins(sibling)) return sibling.stamp < watermark
+  // Of two last-write-wins versions with the same timestamp, one must survive until a write replaces it.
+  return !object.siblings.some((each) => each.stamp === watermark && isLater(sibling, each))
+}
+
+function mergedClock(a: StoredObject, b: StoredObject, siblings: readonly Sibling[]): VersionVector {
+  return withWatermark(join(a.clock, b.clock), siblings, Math.max(watermarkOf(a), watermarkOf(b)))
 }
 
 function mergeLatest(local: StoredObject | undefined, incoming: StoredObject): StoredObject {
@@ -117,8 +138,8 @@ function contenderOf(object: StoredObject, other: StoredObject): Sibling | undef
 
 /** Returns the object without the siblings superseded by the other one. Its latest sibling is always kept. */
 function withoutSeen(object: StoredObject, latest: Sibling, other: StoredObject): StoredObject {
-  const clock = join(object.clock, other.clock)
-  const siblings = object.siblings.filter((each) => each === latest || !seen(other.clock, each.dot))
+  const siblings = object.siblings.filter((each) => each === latest || !hasReplaced(other, each))
+  const clock = mergedClock(object, other, siblings)
   if (clock === object.clock && siblings.length === object.siblings.length) return object
   return { clock, siblings }
 }

@@ -6,9 +6,8 @@
 // written since.
 
 import { isLater, latestOf } from './merge.js'
-import type { Conflicts, StoredObject } from './object.js'
+import { type Conflicts, isLastWriteWins, lastWriteWinsBit, type StoredObject } from './object.js'
 
-const lastWriteWinsBit = 0x80
 const volatileBit = 0x40
 const codecBits = 0x03
 const replicasShift = 2
@@ -39,7 +38,7 @@ export function codecOf(encoding: number): number {
 export function conflictsOf(object: StoredObject, other?: StoredObject): Conflicts {
   let latest = latestOf(object)
   if (other !== undefined && isLater(latestOf(other), latest)) latest = latestOf(other)
-  return (latest.encoding & lastWriteWinsBit) === 0 ? 'siblings' : 'last-write-wins'
+  return isLastWriteWins(latest) ? 'last-write-wins' : 'siblings'
 }
 
 /** Whether all values belong to a bucket with durability 'memory', so the object never reaches the store. */

@@ -77,6 +77,13 @@ export interface StoredObject {
 /** How concurrent writes are resolved: keep all values as siblings, or the one with the latest timestamp. */
 export type Conflicts = 'siblings' | 'last-write-wins'
 
+/** The bit of a sibling's encoding byte that holds its conflict mode (mode.ts). */
+export const lastWriteWinsBit = 0x80
+
+export function isLastWriteWins({ encoding }: Sibling): boolean {
+  return (encoding & lastWriteWinsBit) !== 0
+}
+
 /**
  * The versions that a reader has seen. A put or delete with this context replaces exactly those. The context
  * also has the greatest timestamp seen, so that the next write gets a greater one on any coordinator.

@@ -12,6 +12,7 @@ import type { Conflicts, Context, Dot, Sibling, StoredObject, Timestamp, Version
 import { contextOf } from './read.js'
 import { nextTimestamp } from './timestamp.js'
 import { advance, coversEntry, join, prune, pruneEachKind, seen } from './vector.js'
+import { isWatermark, watermarkOf, withWatermark } from './watermark.js'
 
 /**
  * Returns the object after a put. Siblings that `context` has not seen are kept, unless they are `discarded`.
@@ -42,14 +43,15 @@ export function write(
   let known = join(local?.clock ?? [], context?.clock ?? [])
   // No later reader sees a discarded sibling, so this write must cover its retries.
   if (discarded !== undefined) known = contextOf({ clock: known, siblings: discarded }).clock
-  const clock = advance(known, sibling.dot, timeSeconds)
+  const watermark = local === undefined ? 0 : watermarkOf(local)
+  const clock = withWatermark(advance(known, sibling.dot, timeSeconds), siblings, watermark)
   return { clock: prunedClock(clock, local, context, siblings, timeSeconds, entriesMax), siblings }
 }
 
 /**
  * Prunes the oldest clock entries (Dynamo 4.4). Three kinds are kept:
  *
- * - Entries of current siblings.
+ * - Entries of current siblings, and the watermark.
  * - Entries younger than the maximum transit time, because a copy of a replaced version may still arrive.
  * - Entries of the versions that this very write replaces, here or on other nodes. A replica that misses this
  *   write still has those versions, which would otherwise become siblings of the new one. The next write may
@@ -65,6 +67,7 @@ function prunedClock(
 ): VersionVector {
   if (clock.length <= entriesMax) return clock
   const present = new Set(siblings.map(({ dot }) => dot.actor))
+  for (const { actor } of clock.filter(isWatermark)) present.add(actor)
   const kept = new Set([...present, ...(local?.siblings ?? []).map(({ dot }) => dot.actor)])
   for (const entry of context?.clock ?? []) {
     if (!coversEntry(local?.clock ?? [], entry)) kept.add(entry.actor)
