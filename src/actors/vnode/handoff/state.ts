@@ -17,7 +17,7 @@ export interface Receiving {
   readonly startCount: number
   /** Whether this node already holds the partition for another position and needs only the differences. */
   readonly isHolder: boolean
-  /** The latest write that the source has forwarded for each cache key (cache-entries.ts). */
+  /** The latest write that the source has forwarded for each recent cache key (cache-entries.ts). */
   readonly forwarded: Map<Key, Timestamp>
   stage: 'starting' | 'copying' | 'taking-over'
   /** Set during the 'copying' stage. */
