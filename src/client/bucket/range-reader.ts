@@ -3,10 +3,11 @@
 // the replicas agree on the page, no key is read.
 //
 // Invariant: each entry is placed by the value that was read, so a page is in order despite concurrent
-// writes.
+// writes. Its presence, position and values are judged at one instant, so it cannot expire in between.
 
 import { limits } from '../../base/limits.js'
 import { timeLeft } from '../../base/retry.js'
+import type { Millis } from '../../base/units.js'
 import { type Bounds, boundsAfter, boundsThrough, type Page } from '../../core/indexing/pages.js'
 import { keyAt, siblingsEntry } from '../../core/indexing/terms.js'
 import { textsIn } from '../../core/protocol/key-list.js'
@@ -28,7 +29,8 @@ import { readKeys, readSnapshotKeys, type Visitor } from './read-keys.js'
 import { listedEntry } from './results.js'
 
 export interface Ranged<T> extends Indexed {
-  valuesOf(object: StoredObject, owned: boolean): readonly T[]
+  readonly asOf?: Millis | undefined
+  valuesOf(object: StoredObject, owned: boolean, hash: undefined, at: Millis): readonly T[]
 }
 
 type EntriesQuery = Query & Pick<Range, 'limit' | 'isReverse' | 'isSkipped'>
@@ -179,7 +181,8 @@ async function confirm<T, K extends keyof KeyTypes>(
   let hasMoved = false
   const visit: Visitor = (at, object) => {
     const key = keys[at] as string
-    const live = liveSiblings(object, wall())
+    const readAt = bucket.asOf ?? wall()
+    const live = liveSiblings(object, readAt)
     if (live.length === 0) return
     let entry = proposed[at] as string
     if (fields.length > 0) {
@@ -189,7 +192,8 @@ async function confirm<T, K extends keyof KeyTypes>(
       entry = present
     }
     const named = publicKey<K>(key, isText)
-    found.set(key, { entry, listed: listedEntry(named, hasValues ? bucket.valuesOf(object, true) : []) })
+    const values = hasValues ? bucket.valuesOf(object, true, undefined, readAt) : []
+    found.set(key, { entry, listed: listedEntry(named, values) })
   }
   if (snapshot === undefined) await readKeys(bucket, core, keys, waits, visit)
   else await readSnapshotKeys(bucket, snapshot, keys, visit)

@@ -266,7 +266,7 @@ class UpdateBatch {
 
   private deliver({ update, outcome, version, isWrite }: Step, context: ContextToken | undefined): void {
     if ('error' in outcome) return update.reject(outcome.error)
-    if (!isWrite) return update.resolveDeclined(version, context)
+    if (!isWrite) return update.resolveDeclined(version, outcome.readAt, context)
     const { core, keys } = update.writes
     core.current.meter.countWrite(keys.counts)
     update.resolveWritten(outcome.value, context)

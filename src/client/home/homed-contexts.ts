@@ -26,8 +26,8 @@ export class HomedSource<T> implements ResultSource<T> {
     return this.bucket.asOf
   }
 
-  valuesOf(object: StoredObject | undefined, owned?: boolean, hash?: number): T[] {
-    return this.bucket.valuesOf(object, owned, hash)
+  valuesOf(object: StoredObject | undefined, owned?: boolean, hash?: number, at?: Millis): T[] {
+    return this.bucket.valuesOf(object, owned, hash, at)
   }
 
   token(context: Context, _hash: number, coordinator: NodeId): ContextToken {

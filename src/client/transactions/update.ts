@@ -133,6 +133,8 @@ class Update {
   private readonly id: string | undefined
   private readonly deadline: CallDeadline
   private readonly signal: AbortSignal | undefined
+  /** The time by which the expiry of all values was judged when the function last ran. */
+  private readAt: Millis = 0
   /** The keys and the writes of the function's last run. */
   private keys: readonly Key[] = []
   private writes: Writes | undefined
@@ -171,8 +173,11 @@ class Update {
   }
 
   private invoke(versions: Versions, keys: readonly Key[]): Writes | undefined | Promise<Writes | undefined> {
+    const readAt = wall()
+    this.readAt = readAt
     const values = this.members.map(({ bucket }, at) => {
-      if (!holdsDataType(versions[at], wall())) return bucket.valuesOf(versions[at])[0]
+      if (!holdsDataType(versions[at], readAt))
+        return bucket.valuesOf(versions[at], false, undefined, readAt)[0]
       const reason = 'it holds a counter, map or set, and a transaction supports only plain values'
       throw keyFailure('update', keys[at] as Key, 'type-mismatch', {}, reason)
     })
@@ -228,9 +233,10 @@ class Update {
 
   private resultOf({ result, versions, tries }: TransactionOutcome): TransactionResult<unknown[]> {
     const writes = result === 'committed' ? this.writes : undefined
+    const readAt = result === 'replayed' ? wall() : this.readAt
     const values = this.members.map(({ bucket }, at) => {
       const key = this.keys[at] as Key
-      if (writes?.has(key) !== true) return bucket.valuesOf(versions[at])[0]
+      if (writes?.has(key) !== true) return bucket.valuesOf(versions[at], false, undefined, readAt)[0]
       this.core.current.meter.countWrite(bucket.internalKeys.counts)
       const value = writes.get(key)
       return value && decodeValue({ value: value.bytes, encoding: value.encoding }, bucket.codec)
