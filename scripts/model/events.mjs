@@ -35,8 +35,7 @@ export const changes = {
   async changeConflicts(run, model, { properties }) {
     if (model.options.exact || model.options.home) return
     if (properties.conflicts === 'siblings') return change(run, model, { conflicts: 'last-write-wins' })
-    // An outdated copy would return as a sibling, and a repair skips surplus copies (docs/guides/buckets.md).
-    if (properties.n < model.copiesMax) return
+    if (run.plan.revivesSurplusCopies && properties.n < model.copiesMax) return
     await run.repair()
     await change(run, model, { conflicts: 'siblings', indexes: {} })
   },

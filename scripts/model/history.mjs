@@ -42,6 +42,8 @@ const fixedIn = {
   restoreSize: '0.7.0',
   // An open that lowered the default n to 1 took a missing store for lost data.
   lowerAfterLoss: '0.8.0',
+  // After a lower n and a change to siblings, surplus copies brought back replaced values.
+  siblingsAfterLowerN: '0.9.0',
 }
 
 /** Describes the build in a folder. */
@@ -114,6 +116,8 @@ function planRuns({ fitsInMemory, nodes }, choose, current, earlier) {
       steps: next ? choose.oneOf(3, 70, 70) : 0,
       watch: choose.oneOf('never', 'at once', 'at once', 'after a repair'),
       end: next ? choose.oneOf(...ends) : 'close',
+      // Surplus copies can outlast a run, so the later releases count too.
+      revivesSurplusCopies: releases.slice(at).some(({ faults }) => faults.includes('siblingsAfterLowerN')),
       // A change of n must be complete before a rollback.
       mustRepair: next?.faults.includes('changeQuorums') && !release.faults.includes('changeQuorums'),
     }
