@@ -1,4 +1,4 @@
-// `ringspun serve` keeps its port open while it waits for a successor, and its replacement waits for that port.
+// `ringspun serve` keeps its port open while it waits for a successor, and a replacement waits for that port.
 
 import { spawn } from 'node:child_process'
 import { join } from 'node:path'
