@@ -5,7 +5,7 @@ import type { Millis } from '../../../../base/units.js'
 import type { Bucket, ContextToken, PutOptions, WriteResult } from '../../../../client/api/api.js'
 import { type Call, type Client, nothing, type Request } from '../history.js'
 import { pick } from '../plan.js'
-import { drawExplain, drawSignal, drawWaits } from './call-options.js'
+import { drawSignal, drawWaits, withExplain } from './call-options.js'
 import { anyValue } from './register.js'
 import { createValue, idOf, partnerOf, type Step, type Value, type WorkloadContext } from './workload.js'
 
@@ -80,8 +80,8 @@ export class BucketCalls {
 
   private write(step: Step, name: string, writes: number, act: Write): Promise<Call> {
     const { plan } = this.context
-    const { options, request } = drawWaits(step, plan, this.refusalsOf(writes))
-    const all = { ...this.writeOptions, ...options, ...drawExplain(step, plan) }
+    const { options, request } = withExplain(step, plan, drawWaits(step, plan, this.refusalsOf(writes)))
+    const all = { ...this.writeOptions, ...options }
     return this.call(step, name, (bucket, call) => act(bucket, all, call), { ...request, writes })
   }
 
@@ -100,8 +100,8 @@ export class BucketCalls {
 
   get(step: Step, onContext?: (context: ContextToken | undefined) => void): Promise<Call> {
     const { plan } = this.context
-    const { options, request } = drawSignal(step, plan)
-    const all = { ...this.readOptions, ...options, ...drawExplain(step, plan) }
+    const { options, request } = withExplain(step, plan, drawSignal(step, plan))
+    const all = { ...this.readOptions, ...options }
     const act = async (bucket: Bucket<Value>) => {
       const { values, context } = await bucket.get(step.key, given(all))
       onContext?.(context)

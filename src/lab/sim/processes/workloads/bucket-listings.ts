@@ -5,7 +5,7 @@ import type { Bucket, ListedEntry } from '../../../../client/api/api.js'
 import { type Call, nothing } from '../history.js'
 import { pick } from '../plan.js'
 import { type BucketCalls, idsOf } from './bucket-calls.js'
-import { drawExplain, drawSignal, type WaitOptions } from './call-options.js'
+import { drawSignal, type WaitOptions } from './call-options.js'
 import { anyValue } from './register.js'
 import { anyKey, keyPrefix, type Step, type Value, wholeBucketMsMax } from './workload.js'
 
@@ -89,7 +89,8 @@ export class BucketListings {
   private async rangeOfIndex(bucket: Bucket<Value>, waits: WaitOptions, step: Step): Promise<Listing> {
     const { random } = step
     const [reverse, offset, wait] = [random() < 0.5, pick(random, [0, 0, 1]), pick(random, [0, 0, 50])]
-    const options = { ...waits, ...drawExplain(step, this.calls.context.plan), reverse, offset, wait }
+    const explain = this.calls.context.plan.habits.includes('explanations')
+    const options = { ...waits, explain, reverse, offset, wait }
     const { entries, cursor } = await bucket.range({ ...options, index: 'byId', from: 0, keyType })
     const rows = entries.map(rowOf)
     const isComplete = cursor === undefined && offset === 0

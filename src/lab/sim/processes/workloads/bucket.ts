@@ -24,6 +24,7 @@ import {
   type Action,
   anyKey,
   chooseActions,
+  isOpen,
   keyName,
   rationed,
   readAll,
@@ -112,7 +113,7 @@ export class BucketWorkload implements Workload {
       [1, ownAction],
       [2, rationed(10, (step) => listings.list(step), this.read)],
       [1, rationed(4, (step) => listings.count(step), this.read)],
-      [2, rationed(10, (step) => changes.clear(step), this.read)],
+      [2, rationed(10, (step) => this.writeBeside(step, changes.clear(step)), this.read)],
     ]
     return weighted(table.filter(() => this.context.random() < 0.5))
   }
@@ -121,14 +122,34 @@ export class BucketWorkload implements Workload {
     const { changes, settings } = this
     const actions: Record<Settings['change'], Action | undefined> = {
       none: undefined,
-      drop: (step) => changes.drop(step, () => this.openBucket(step.client)),
-      makeExact: (step) => changes.makeExact(step),
+      drop: (step) =>
+        this.writeBeside(
+          step,
+          changes.drop(step, () => this.openBucket(step.client)),
+        ),
+      makeExact: (step) => this.writeBeside(step, changes.makeExact(step)),
       properties: (step) => changes.reconfigure(step, () => this.writeUsualKeys(step)),
     }
     const action = actions[settings.change]
     return action
       ? weighted([[settings.change === 'properties' ? 6 : 1, rationed(4, action, this.read)]])
       : []
+  }
+
+  /** Keeps a few writes of the step's key queued while the whole bucket changes, and reads the key after each. */
+  private async writeBeside(step: Step, change: Promise<unknown>): Promise<void> {
+    const { client, random } = step
+    const names = ['put', 'delete', this.mode === 'changing' ? 'replace' : 'update'] as const
+    const write = () => this.calls[pick(random, names)](step)
+    let isChanging = true
+    const changed = change.then(() => {
+      isChanging = false
+    })
+    for (let left = pick(random, [0, 4, 8]); left > 0 && isChanging && isOpen(client); left--) {
+      await Promise.all(Array.from({ length: pick(random, [2, 4, 6]) }, write))
+      if (isOpen(client)) await this.read(step)
+    }
+    await changed
   }
 
   private writeUsualKeys(step: Step): Promise<unknown> {

@@ -9,16 +9,23 @@ import type { Step } from './workload.js'
 export interface WaitOptions {
   readonly timeout?: Millis
   readonly signal?: AbortSignal
+  readonly explain?: true
 }
 
 /** The options to pass, and what the checks must know about them. */
 export interface Waits {
   readonly options: WaitOptions
-  readonly request: Pick<Request, 'timeoutMs'> & { readonly mayFailWith: readonly string[] }
+  readonly request: Pick<Request, 'timeoutMs' | 'boundMs'> & { readonly mayFailWith: readonly string[] }
 }
 
-const timeoutsMs: readonly (Millis | undefined)[] = [undefined, 100, 20_000]
-const wideTimeoutsMs = [...timeoutsMs, 2_000]
+const longMs: Millis = 20_000
+/** It outlasts the retries of a contended call, but not always a queue or a short pause. */
+const mediumMs: Millis = 2_000
+const timeoutsMs: readonly (Millis | undefined)[] = [undefined, 100, longMs]
+const wideTimeoutsMs = [...timeoutsMs, mediumMs]
+const timeoutCodes = ['expired', 'overloaded', 'deadline']
+/** An explanation asks all nodes before and after its call, even if they hang, and waits for late responses. */
+const explainMsMax: Millis = 1_300
 /** An abort may find its call queued, in flight, or waiting for a node that hangs. */
 const abortsMs: readonly Millis[] = [0.3, 3, 30, 1_000]
 const abortCodes = ['aborted', 'aborted-in-flight']
@@ -27,11 +34,20 @@ const abortCodes = ['aborted', 'aborted-in-flight']
 export function drawWaits(step: Step, plan: Plan, mayFailWith: readonly string[] = []): Waits {
   const hasOwn = plan.habits.includes('own-timeouts')
   const timeout = hasOwn ? pick(step.random, plan.isWide ? wideTimeoutsMs : timeoutsMs) : undefined
-  const { options, request } = drawSignal(step, plan, mayFailWith)
+  const { options, request } = drawSignal(
+    step,
+    plan,
+    timeout === mediumMs ? [...mayFailWith, ...timeoutCodes] : mayFailWith,
+  )
   return {
     options: timeout === undefined ? options : { ...options, timeout },
     request: { ...request, timeoutMs: timeout },
   }
+}
+
+/** Transactions that contend for a key take turns, which may outlast a short `timeout` of the cluster. */
+export function drawTransactionWaits(step: Step, plan: Plan): Waits {
+  return drawWaits(step, plan, plan.options.timeout === undefined ? [] : timeoutCodes)
 }
 
 export function drawSignal({ client, random }: Step, plan: Plan, mayFailWith: readonly string[] = []): Waits {
@@ -41,6 +57,12 @@ export function drawSignal({ client, random }: Step, plan: Plan, mayFailWith: re
   return { options: { signal: controller.signal }, request: { mayFailWith: [...mayFailWith, ...abortCodes] } }
 }
 
-export function drawExplain({ random }: Step, plan: Plan): { readonly explain?: true } {
-  return plan.habits.includes('explanations') && random() < 0.1 ? { explain: true } : {}
+/** Adds `explain` to the options of some calls. */
+export function withExplain({ random }: Step, plan: Plan, waits: Waits): Waits {
+  if (!plan.habits.includes('explanations') || random() < 0.9) return waits
+  const { timeout = longMs } = waits.options
+  return {
+    options: { ...waits.options, timeout, explain: true },
+    request: { ...waits.request, timeoutMs: timeout, boundMs: timeout + explainMsMax },
+  }
 }

@@ -6,7 +6,7 @@ import type { Bucket } from '../../../../client/api/api.js'
 import type { TransactionWrites } from '../../../../client/transactions/api.js'
 import type { Call, Client } from '../history.js'
 import { pick } from '../plan.js'
-import { drawExplain, drawSignal, drawWaits } from './call-options.js'
+import { drawSignal, drawTransactionWaits, withExplain } from './call-options.js'
 import {
   type Action,
   anyKey,
@@ -78,8 +78,8 @@ export class LedgerWorkload implements Workload {
       )
       return workMs === 0 ? changes : client.thread.sleep(workMs).then(() => changes)
     }
-    const { options, request } = drawWaits(step, plan)
-    const all = { ...options, ...drawExplain(step, plan), id }
+    const { options, request } = withExplain(step, plan, drawTransactionWaits(step, plan))
+    const all = { ...options, id }
     const recorded = { ...request, space, key, name: 'transaction', writes: history.newId() }
     return history.record(client, recorded, async (call) => {
       const { replayed } = await client.cluster.update(keys, change, all)

@@ -5,7 +5,7 @@ import type { Bucket } from '../../../../client/api/api.js'
 import { checkHistory, type Call as ListCall, type Lists } from '../../transactions/history.js'
 import type { Call, Client } from '../history.js'
 import { pick } from '../plan.js'
-import { drawWaits, type WaitOptions } from './call-options.js'
+import { drawTransactionWaits, type WaitOptions } from './call-options.js'
 import {
   type Action,
   chooseActions,
@@ -54,7 +54,7 @@ export class ListWorkload implements Workload {
     const { history, space, plan } = this.context
     const { client, key } = step
     const id = history.newId()
-    const waits = plan.isWide && appends.length > 0 ? drawWaits(step, plan) : undefined
+    const waits = plan.isWide && appends.length > 0 ? drawTransactionWaits(step, plan) : undefined
     return history.record(client, { ...waits?.request, space, name, key, writes: id }, async (call) => {
       const access: Access = { appends, reads: new Map() }
       this.accesses.set(call, access)
