@@ -15,8 +15,11 @@ const pollMs: Millis = 250
 export const idleMs: Millis = cleanupMs + pollMs
 /** A reused buffer keeps the last value that it has carried, and there may be one for each node. */
 const reusedBuffersMax = 5
-/** The class that caches decoded values, within a budget. */
-const valueCache = 'HotValues.'
+/**
+ * The places that are meant to keep values. `HotValues` caches them within a budget, and a gateway collects the
+ * copies for read repair after it has responded.
+ */
+const keepers = /HotValues\.|SharedReads\.gateway/
 /** Every value of a workload has a field with this name, which its encoding contains near the start. */
 const marker = 'padding'
 const markerOffsetMax = 1_024
@@ -58,7 +61,7 @@ export function watchLeftovers(client: Client, history: History, fail: Fail): vo
 function heldValues(objects: readonly Reached[]): [place: string, count: number][] {
   const counts = new Map<string, number>()
   for (const place of objects.filter(({ object }) => isValue(object)).map(placeOf))
-    if (!place.includes(valueCache)) counts.set(place, (counts.get(place) ?? 0) + 1)
+    if (!keepers.test(place)) counts.set(place, (counts.get(place) ?? 0) + 1)
   return [...counts].sort((a, b) => b[1] - a[1])
 }
 
