@@ -84,3 +84,18 @@ export interface TransactionPorts {
   waitlistOf(keys: readonly Key[]): Waitlist | undefined
   count(event: TransactionEvent): void
 }
+
+/** `replayed` means that an earlier call with the same ID has committed. */
+export type TransactionResult = 'committed' | 'read' | 'replayed'
+
+/** Limits how many of a thread's transactions run at once. */
+export interface Admission {
+  /** Called if the transaction must first wait for earlier ones on its keys. Rejects if it is refused. */
+  queueBehind(ahead: readonly Admission[]): Promise<never> | undefined
+  /** Resolves when the transaction may go ahead, or returns undefined if it may do so at once. */
+  enter(): Promise<void> | undefined
+  /** Called when an attempt has ended with a conflict, which shows that the nodes respond. */
+  noteConflict(): void
+  /** Called once the keys are unlocked. The result is undefined if the transaction has failed. */
+  leave(result: TransactionResult | undefined): void
+}

@@ -13,21 +13,11 @@ import { isLocked } from '../core/versions/lock-version.js'
 import type { StoredObject } from '../core/versions/object.js'
 import { Attempt } from './attempt.js'
 import { holdsDataType, isLive, isSameVersion, valueIn } from './exact-keys.js'
-import { receiptsBucket, type Waitlist } from './ports.js'
+import { type Admission, receiptsBucket, type TransactionResult, type Waitlist } from './ports.js'
 import type { Writes } from './records.js'
 import type { Transactions } from './transactions.js'
 
 export type Versions = readonly (StoredObject | undefined)[]
-
-/** Limits how many of a thread's transactions run at once. */
-export interface Admission {
-  /** Called if the transaction must first wait for earlier ones on its keys. */
-  startWaiting(): void
-  /** Resolves when the transaction may go ahead, or returns undefined if it may do so at once. */
-  enter(): Promise<void> | undefined
-  /** Called once the keys are unlocked. */
-  leave(hasCommitted: boolean): void
-}
 
 export interface TransactionCall {
   /** Returns the distinct internal keys. It is called for each attempt, because a clear changes them. */
@@ -44,8 +34,7 @@ export interface TransactionCall {
 }
 
 export interface TransactionOutcome {
-  /** `replayed` means that an earlier call with the same ID has committed. */
-  readonly result: 'committed' | 'read' | 'replayed'
+  readonly result: TransactionResult
   /** The versions that the last attempt read. */
   readonly versions: Versions
   readonly tries: number
@@ -96,25 +85,30 @@ export class Transaction {
   async run(): Promise<TransactionOutcome> {
     const { transactions, call } = this
     const keys = call.keys()
-    const ticket = transactions.mutex.join(keys)
+    const ticket = transactions.mutex.join(keys, call.admission)
     this.waitlist = transactions.ports.waitlistOf(keys)
     transactions.running++
-    let outcome: TransactionOutcome | undefined
+    let result: TransactionResult | undefined
     try {
       if (ticket.ready !== undefined) {
-        call.admission?.startWaiting()
-        await this.wait(ticket.ready, 'earlier transactions on its keys')
+        const refusal = call.admission?.queueBehind(ticket.ahead)
+        await this.wait(refusal ?? ticket.ready, 'earlier transactions on its keys')
       }
       const turn = call.admission?.enter()
       if (turn !== undefined) await this.wait(turn, 'its turn')
-      outcome = await this.tryUntilDone()
+      const outcome = await this.tryUntilDone()
+      result = outcome.result
       return outcome
+    } catch (error) {
+      // An exception of the application's function is a result too.
+      if (!(error instanceof RingspunError)) result = 'read'
+      throw error
     } finally {
       transactions.running--
       const unlocked: Promise<void> = Promise.resolve(this.attempt?.finish()).then(() => {
         transactions.unlocking.delete(unlocked)
         this.waitlist?.leave()
-        call.admission?.leave(outcome?.result === 'committed')
+        call.admission?.leave(result)
         ticket.leave()
       })
       transactions.unlocking.add(unlocked)
@@ -128,7 +122,7 @@ export class Transaction {
       this.isWriter ||= this.tries >= optimisticTries
       const isWanted = () => !this.isOver()
       const turn = this.isWriter ? waitlist?.waitUntilFirst(isWanted) : waitlist?.waitBriefly(isWanted)
-      if (turn !== undefined && (await turn)) this.isWriter = true
+      if (turn !== undefined && (await this.wait(turn, 'earlier writers', failure))) this.isWriter = true
       if (this.isOver()) throw this.failure(`after ${this.tries} tries`, failure)
       this.tries++
       this.triedAt = transactions.ports.now()
@@ -137,6 +131,7 @@ export class Transaction {
         if (outcome !== undefined) return outcome
         call.note?.('a key has changed, so the transaction starts again')
         transactions.ports.count('conflicts')
+        call.admission?.noteConflict()
         this.conflicts++
         failure = undefined
       } catch (error) {
@@ -178,8 +173,7 @@ export class Transaction {
       return locksFirst || (await this.areCurrent(keys, versions)) ? outcome : undefined
     // A slow function has given up its turn, and thousands of them may return together.
     const turn = tries === 1 ? call.admission?.enter() : undefined
-    if (turn !== undefined)
-      await this.wait(turn, 'its turn').catch((error: unknown) => Promise.reject(new Thrown(error)))
+    if (turn !== undefined) await this.wait(turn, 'its turn').catch(throwPast)
     if (!this.isWriter && !(await this.becomeWriter(keys, versions, decision.writes))) return undefined
     if (!(await this.lockRest(keys, versions, decision.writes))) return undefined
     call.note?.('all keys are locked')
@@ -193,7 +187,8 @@ export class Transaction {
     const { waitlist, transactions } = this
     this.isWriter = true
     if (waitlist?.isContested !== true) return true
-    await waitlist.waitUntilFirst(() => !this.isOver())
+    const turn = waitlist.waitUntilFirst(() => !this.isOver())
+    await this.wait(turn, 'earlier writers').catch(throwPast)
     this.triedAt = transactions.ports.now()
     if (this.isOver()) throw new Thrown(this.failure('while it waited for earlier writers', undefined))
     // The wait must not use up a `ttl`, which started when the function returned.
@@ -362,6 +357,10 @@ export class Transaction {
  */
 class Thrown {
   constructor(readonly cause: unknown) {}
+}
+
+function throwPast(error: unknown): never {
+  throw new Thrown(error)
 }
 
 function inDoubt(error: unknown): RingspunError {

@@ -32,7 +32,7 @@ export function sendPut<R>(
   const { signal } = waits
   const refusal = requests.admit(put, signal)
   if (refusal !== undefined) return refusal
-  const queue = isOrdered ? writes.create(key, hash).occupy() : undefined
+  const queue = isOrdered ? writes.create(key, hash).occupy(deadline) : undefined
   return requests.sendWrite(put, deadline, signal, reader, queue)
 }
 

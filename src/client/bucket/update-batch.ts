@@ -17,7 +17,7 @@ import { traced } from '../cluster/diagnostics.js'
 import { isCatchingUp } from '../home/catching-up.js'
 import { isDecidedByHome } from '../home/exact/route.js'
 import { CallTicket } from '../requests/call-window.js'
-import { keyFailure } from '../requests/failure.js'
+import { isServed, keyFailure } from '../requests/failure.js'
 import { pace } from '../requests/pace.js'
 import { markUnsent, type PutOutcome, sendForAll } from '../requests/queued-write.js'
 import { isShed, shedError } from '../requests/refusals.js'
@@ -102,14 +102,14 @@ class UpdateBatch {
     } catch (error) {
       for (const update of this.updates) update.failLike(error)
     } finally {
-      ticket.leave(false)
+      ticket.leave(this.first.deadline.outcome === 'failed' ? 'failed' : 'moved-on')
       waitlist.leave()
       this.queue.release()
     }
   }
 
   private async joinWaitlist(until?: Millis): Promise<void> {
-    this.ticket.leave(false)
+    this.ticket.leave('moved-on')
     this.hasTurn = await this.waitlist.waitUntilFirst(() => this.hasUpdates(), until)
     // Later arrivals wait for the next batch, behind the other threads.
     this.gather()
@@ -240,7 +240,9 @@ class UpdateBatch {
       return
     }
     if (response === undefined) return
-    this.ticket.leave(response.type === 'put-answered')
+    this.ticket.leave(
+      response.type === 'put-answered' ? 'written' : isServed(response) ? 'moved-on' : 'failed',
+    )
     if (response.type === 'put-failed') return this.refused(writers, response)
     version.context = response.context
     version.isStored = true
@@ -265,6 +267,8 @@ class UpdateBatch {
   }
 
   private deliver({ update, outcome, version, isWrite }: Step, context: ContextToken | undefined): void {
+    // An exception of the application's function is a result too.
+    update.deadline.end(true)
     if ('error' in outcome) return update.reject(outcome.error)
     if (!isWrite) return update.resolveDeclined(version, outcome.readAt, context)
     const { core, keys } = update.writes

@@ -68,6 +68,7 @@ export class UpdateWaitlist {
     while (isWanted()) {
       // If the table is full, the update goes ahead without waiting.
       this.place = await leases.take(this.key, placeMsMax)
+      if (!isWanted()) break
       this.renewedAt = now()
       const ahead = this.place?.ahead
       if (ahead === undefined) return true
@@ -79,11 +80,14 @@ export class UpdateWaitlist {
       await leases.wait(ahead, renewal.signal)
       clearTimeout(timer)
     }
+    // The caller may have left while a socket client was waiting for its place.
+    if (!isWanted()) this.leave()
     return false
   }
 
   leave(): void {
     if (this.place !== undefined) this.tables.leases.release(this.place)
+    this.place = undefined
   }
 
   private noteContested(): void {

@@ -12,10 +12,9 @@ import { now, queueMicrotask } from '../../runtime/threads/clock.js'
 import type { Meter } from './meter.js'
 import { pace } from './pace.js'
 import { ShedRequests } from './shed-requests.js'
-import { Ticker } from './ticker.js'
+import { pauses, startTicks, stopTicks } from './ticker.js'
 import type { Deadline } from './window/deadline.js'
 import type { Place, WholeCall, WindowedRequest } from './window/lane.js'
-import { PauseClock } from './window/pause-clock.js'
 import { SendWindow } from './window/send-window.js'
 
 /** Each lane takes this many times as many calls of a group as the previous one. */
@@ -25,14 +24,12 @@ const lanesPerKind = 4
 
 export class CallWindow {
   readonly window: SendWindow<CallTicket>
-  readonly ticker: Ticker
   private readonly shedCalls = new ShedRequests()
   /** The number of calls that have started since the application's code last yielded. */
   private groupSize = 0
 
   /** The window outlasts a handover, which replaces `meter`. */
   constructor(public meter: Meter) {
-    const pauses = new PauseClock()
     this.window = new SendWindow<CallTicket>(pauses, {
       now,
       ring: () => undefined,
@@ -44,10 +41,11 @@ export class CallWindow {
       },
       waiting: (count) => this.meter.setWaiting('calls', count),
     })
-    this.ticker = new Ticker(pauses, () => {
-      this.window.tick()
-      if (this.window.isEmpty) this.ticker.stop()
-    })
+  }
+
+  readonly onTick = (): void => {
+    this.window.tick()
+    if (this.window.isEmpty) stopTicks(this.onTick)
   }
 
   /** Returns the `kind` of a call's lane. Call it once, when the application makes the call. */
@@ -80,15 +78,11 @@ export class CallTicket implements WindowedRequest {
     private readonly calls: CallWindow,
     readonly message: WholeCall,
     readonly deadline: Deadline,
-    private readonly shedError: () => RingspunError,
+    readonly shedError: () => RingspunError,
   ) {}
 
   private get isAdmitted(): boolean {
     return this.isExempt || this.place?.state === 'sent'
-  }
-
-  startWaiting(): void {
-    this.deadline.startWaiting(this.message.key, now())
   }
 
   /** Returns undefined if the call may go ahead at once. One that has given up its place goes first. */
@@ -96,7 +90,7 @@ export class CallTicket implements WindowedRequest {
     if (this.isAdmitted) return undefined
     this.calls.window.enter(this, this.hasYielded)
     this.hasYielded = false
-    if (this.place !== undefined) this.calls.ticker.start()
+    if (this.place !== undefined) startTicks(this.calls.onTick)
     if (this.isAdmitted) return undefined
     return new Promise((resolve, reject) => {
       this.resolve = resolve
@@ -117,17 +111,17 @@ export class CallTicket implements WindowedRequest {
     returned.then(onReturned, onReturned)
     void pace.nextTurn().then(() => {
       if (hasReturned) return
-      this.leave(false)
+      this.leave('moved-on')
       this.hasYielded = true
     })
     return returned
   }
 
   /** Only a call that has written shows how long the nodes take. */
-  leave(hasWritten: boolean): void {
+  leave(how: 'written' | 'moved-on' | 'failed'): void {
     this.hasYielded = false
-    if (hasWritten) this.calls.window.answered(this, true)
-    else this.calls.window.movedOn(this)
+    if (how === 'written') this.calls.window.answered(this, true)
+    else this.calls.window.movedOn(this, how === 'moved-on')
     this.calls.window.leave(this)
   }
 

@@ -15,7 +15,7 @@ import { outcomeWaitMs } from '../../core/protocol/write.js'
 import { now } from '../../runtime/threads/clock.js'
 import { failedWith } from './failure.js'
 import { OpenRequest, type ResponseReader } from './open-request.js'
-import { Ticker } from './ticker.js'
+import { startTicks, stopTicks } from './ticker.js'
 import { CallDeadline, type Deadlines, StepDeadline, type Timeout } from './window/deadline.js'
 import { tickMs } from './window/pause-clock.js'
 import type { SendWindow } from './window/send-window.js'
@@ -44,8 +44,6 @@ export class OpenRequests {
   private abandoned = 0
   /** The first ID is random, so that no late response to an earlier user of this thread number matches. */
   private last: RequestId = randomBytes(4).readUInt32LE(0)
-  readonly ticker: Ticker
-  private mayReceiveFirst = false
 
   constructor(
     private readonly self: Address<'client'>,
@@ -53,9 +51,7 @@ export class OpenRequests {
     private readonly window: SendWindow<OpenRequest>,
     private readonly deadlines: Deadlines,
     private readonly ports: SweepPorts,
-  ) {
-    this.ticker = new Ticker(deadlines.pauses, () => this.sweep())
-  }
+  ) {}
 
   get size(): number {
     return this.byId.size
@@ -92,7 +88,7 @@ export class OpenRequests {
   ): OpenRequest {
     const at = now()
     const deadline =
-      typeof timeout === 'number' ? new CallDeadline(this.deadlines, timeout, false, at) : timeout
+      typeof timeout === 'number' ? new CallDeadline(this.deadlines, timeout, 'fixed', at) : timeout
     const envelope = new PlainEnvelope(to, this.self, this.nextId(), deadline.endsAt(at), message)
     const open = new OpenRequest(resolve, reject, read, envelope, signal, at, deadline)
     open.pausedBefore = this.deadlines.pauses.pausedMs(at)
@@ -103,7 +99,7 @@ export class OpenRequests {
     if (this.observer !== undefined) open.slot = this.observer.started(open.envelope)
     this.byId.set(open.id, open)
     if (open.isBackground) this.background++
-    this.ticker.start()
+    startTicks(this.sweep)
   }
 
   /** Returns the envelope's deadline, plus the thread's later pauses if the call's deadline allows that. */
@@ -171,15 +167,11 @@ export class OpenRequests {
     return open
   }
 
-  private sweep(): void {
+  readonly sweep = (hasResumed: boolean): void => {
     const at = now()
-    const isLate = at > this.deadlines.pauses.tickedAt + 2 * tickMs
     this.window.tick()
-    if (this.size === 0 && !this.ports.hasOtherCalls()) return this.ticker.stop()
-    this.mayReceiveFirst = isLate && !this.mayReceiveFirst
-    // This thread was blocked, so responses may be waiting in its mailboxes. Receive them before failing any
-    // request.
-    if (this.mayReceiveFirst) return
+    if (this.size === 0 && !this.ports.hasOtherCalls()) return stopTicks(this.sweep)
+    if (hasResumed) return
     const late: OpenRequest[] = []
     for (const open of this.all()) {
       if (open.place?.state === 'waiting') continue

@@ -13,9 +13,10 @@ import type { RequestOptions } from '../api/api.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { blamingPause, keyFailure, rejectedWithStack } from './failure.js'
 import { graceMs } from './open-requests.js'
-import { isShed, withoutStack } from './refusals.js'
+import { isShed, refusedLater, shedError, withoutStack } from './refusals.js'
 import type { Requests, WriteReader } from './requests.js'
 import { type CallDeadline, StepDeadline } from './window/deadline.js'
+import type { Line } from './window/line.js'
 import { KeyQueue, type Waiter } from './write-queue.js'
 
 const ignore = () => {}
@@ -29,6 +30,7 @@ export abstract class QueuedWrite<R> implements Waiter {
   readonly deadline: CallDeadline
   isReady = false
   isSettled = false
+  batch: Line | undefined
   /** The deadline of the request that carries this call; 0 while there is none. */
   sentUntil: Millis = 0
   /** The call's own deadline when that request was sent. A later overload cannot shorten it. */
@@ -38,6 +40,7 @@ export abstract class QueuedWrite<R> implements Waiter {
   /** True once a request has taken over the deadline. */
   private isHandedOver = false
   private queue: KeyQueue | undefined
+  private isBehindOthers = false
   private timer: NodeJS.Timeout | undefined
   private unsubscribe: (() => void) | undefined
   private settle: (result: R | Promise<R>) => void = ignore
@@ -72,18 +75,21 @@ export abstract class QueuedWrite<R> implements Waiter {
     const occupied = isOrdered ? writes.find(key, hash) : undefined
     this.queue = occupied ?? (isOrdered ? writes.create(key, hash) : new KeyQueue(undefined, key, hash))
     this.queue.add(this)
-    return occupied === undefined ? this : this.startWaiting()
+    this.deadline.line = this.queue
+    this.isBehindOthers = occupied !== undefined
+    return this
   }
 
-  /** Counts the write toward the backlog of its bucket. */
-  startWaiting(): this {
+  /** Makes the write an entry of a batch that is sent in parts. It counts toward the bucket's backlog. */
+  inBatch(batch: Line): this {
+    this.batch = this.deadline.whole = batch
     this.deadline.startWaiting(this.key, this.begunAt)
     return this
   }
 
   /** Starts the timeout, and lets the write run when its turn comes and `prerequisite` has resolved. */
   begin(prerequisite?: Promise<unknown>): Promise<R> {
-    const refusal = this.requests.admit(this.counted, this.signal)
+    const refusal = this.requests.admit(this.counted, this.signal) ?? this.joinLine()
     if (refusal !== undefined) {
       prerequisite?.catch(ignore)
       this.cancel()
@@ -98,9 +104,19 @@ export abstract class QueuedWrite<R> implements Waiter {
     else prerequisite.then(this.markReady.bind(this), this.failLike.bind(this))
     if (this.isSettled) return promise
     this.requests.writes.pending.add(this)
-    this.timer = setTimeout(() => this.checkDeadline(), this.deadline.timeoutMs)
+    this.timer = setTimeout(() => this.checkDeadline(), timeLeft(threadClock, this.deadline.earliestEnd))
     this.unsubscribe = this.signal && onAbort(this.signal, () => this.aborted())
     return promise
+  }
+
+  /** Returns a rejected promise if the key's queue keeps growing. A batch waits for each of its parts. */
+  private joinLine(): Promise<never> | undefined {
+    const { deadline, counted, key, requests } = this
+    if (!this.isBehindOthers || this.batch !== undefined) return undefined
+    if (deadline.joinLine(now())) return void deadline.startWaiting(key, this.begunAt)
+    if (counted !== undefined) requests.meter.refused(counted)
+    requests.meter.countShed()
+    return refusedLater(shedError(deadline, (...failure) => keyFailure(this.verb, key, ...failure)))
   }
 
   private markReady(): void {
@@ -131,6 +147,8 @@ export abstract class QueuedWrite<R> implements Waiter {
     const { writes } = this.requests
     this.queue = writes.find(key, hash) ?? writes.create(key, hash)
     this.queue.putBack([this])
+    this.deadline.line = this.queue
+    this.deadline.stopWaiting()
     writes.pending.add(this)
     this.queue.resume()
   }

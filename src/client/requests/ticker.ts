@@ -1,27 +1,45 @@
-// The periodic timer of a send window. It runs only while there is work, so it never wakes an idle process.
+// The one periodic timer of a thread's waits, and the clock of its pauses. The timer runs only while it has
+// listeners, so it never wakes an idle process.
 //
 // Invariant: the pause clock expects a tick exactly while the timer runs.
 
 import { clearInterval, now, setInterval } from '../../runtime/threads/clock.js'
-import { type PauseClock, tickMs } from './window/pause-clock.js'
+import { PauseClock, tickMs } from './window/pause-clock.js'
 
-export class Ticker {
-  private timer: NodeJS.Timeout | undefined
+/** `hasResumed` is true just after a pause. Responses may be waiting then, so no call should fail yet. */
+export type TickListener = (hasResumed: boolean) => void
 
-  constructor(
-    private readonly pauses: PauseClock,
-    private readonly onTick: () => void,
-  ) {}
+export const pauses = new PauseClock()
 
-  start(): void {
-    if (this.timer !== undefined) return
-    this.pauses.tick(now())
-    this.timer = setInterval(this.onTick, tickMs).unref()
-  }
+const listeners = new Set<TickListener>()
+let timer: NodeJS.Timeout | undefined
+let hasResumed = false
 
-  stop(): void {
-    clearInterval(this.timer)
-    this.timer = undefined
-    this.pauses.stop(now())
-  }
+function tick(): void {
+  const at = now()
+  // A thread that is always busy must still fail its calls.
+  hasResumed = at > pauses.tickedAt + 2 * tickMs && !hasResumed
+  pauses.tick(at)
+  for (const listener of [...listeners]) if (listeners.has(listener)) listener(hasResumed)
+}
+
+/** Does nothing if the listener has been started already. */
+export function startTicks(listener: TickListener): void {
+  listeners.add(listener)
+  if (timer !== undefined) return
+  pauses.tick(now())
+  timer = setInterval(tick, tickMs).unref()
+}
+
+export function stopTicks(listener: TickListener): void {
+  if (!listeners.delete(listener) || listeners.size > 0) return
+  clearInterval(timer)
+  timer = undefined
+  pauses.stop(now())
+}
+
+/** By default, the timer does not keep the thread alive. */
+export function setTicksReferenced(isReferenced: boolean): void {
+  if (isReferenced) timer?.ref()
+  else timer?.unref()
 }

@@ -7,12 +7,16 @@
 
 import { withoutGeneration } from '../../base/internal-key.js'
 import { NumberMap } from '../../base/number-map.js'
-import type { Key } from '../../base/units.js'
+import type { Key, Millis } from '../../base/units.js'
+import type { CallDeadline } from './window/deadline.js'
+import { Line } from './window/line.js'
 
 /** The part of a queued write that its queue uses (queued-write.ts). */
 export interface Waiter {
   /** False while the write only reserves its place. The writes behind it wait. */
   readonly isReady: boolean
+  /** The batch that has reserved the place. */
+  readonly batch: Line | undefined
   readonly isSent: boolean
   readonly isSettled: boolean
   /** Called when the write has reached the head of the queue. It must call `release` eventually. */
@@ -24,7 +28,7 @@ export interface Waiter {
 const compactAt = 1024
 const settled = Promise.resolve()
 
-export class KeyQueue {
+export class KeyQueue extends Line {
   /** Another queue whose key has the same hash. */
   next: KeyQueue | undefined
   /** Set while the function of an update is running, because it may be the caller of the new write. */
@@ -41,7 +45,16 @@ export class KeyQueue {
     /** The key in the latest generation of its bucket that any write of this queue has used. */
     public key: Key,
     readonly slot: number,
-  ) {}
+  ) {
+    super()
+  }
+
+  /** While the first write waits for the earlier entries of its batch, the queue moves with that batch. */
+  override get movedAt(): Millis {
+    const batch = this.isBusy ? undefined : this.peek()?.batch
+    if (batch !== undefined) this.advance(batch.movedAt)
+    return super.movedAt
+  }
 
   /** Records that a write has used the key in this generation. Later generations sort after earlier ones. */
   noteGeneration(key: Key): void {
@@ -49,7 +62,8 @@ export class KeyQueue {
   }
 
   /** Occupies a new queue for a write that is sent at once. */
-  occupy(): this {
+  occupy(deadline: CallDeadline): this {
+    deadline.line = this
     this.isBusy = true
     return this
   }
@@ -94,20 +108,20 @@ export class KeyQueue {
 
   /** Lets the next write start, in a microtask because the dispatcher is running when a response arrives. */
   release(): void {
-    if (this.peek() === undefined) this.advance()
-    else this.advanceSoon()
+    if (this.peek() === undefined) this.startNext()
+    else this.startNextSoon()
   }
 
   /** Starts the first write if the queue was only waiting for it to become ready or to give up. */
   resume(): void {
-    if (!this.isBusy) this.advance()
+    if (!this.isBusy) this.startNext()
   }
 
-  private advanceSoon(): void {
-    void settled.then(() => this.advance())
+  private startNextSoon(): void {
+    void settled.then(() => this.startNext())
   }
 
-  private advance(): void {
+  private startNext(): void {
     const first = this.peek()
     this.isBusy = first?.isReady === true
     if (first === undefined) this.owner?.remove(this)
@@ -141,9 +155,9 @@ export class WriteQueues {
   }
 
   /** Makes the key's later writes wait for a read, unless they already wait for an earlier request. */
-  holdDuring<R>(key: Key, hash: number, read: Promise<R>): Promise<R> {
+  holdDuring<R>(key: Key, hash: number, read: Promise<R>, deadline: CallDeadline): Promise<R> {
     if (this.find(key, hash) !== undefined) return read
-    const queue = this.create(key, hash).occupy()
+    const queue = this.create(key, hash).occupy(deadline)
     return read.finally(() => queue.release())
   }
 

@@ -13,15 +13,14 @@ import {
   type Versions,
 } from '../../transactions/transaction.js'
 import type { ClusterCore } from '../cluster/core.js'
-import { CallTicket } from '../requests/call-window.js'
 import { blamingPause } from '../requests/failure.js'
 import { pace } from '../requests/pace.js'
-import { shedError } from '../requests/refusals.js'
-import type { Deadline } from '../requests/window/deadline.js'
+import type { CallDeadline } from '../requests/window/deadline.js'
+import { TransactionAdmission } from './admission.js'
 import { transactionsOf } from './ports.js'
 
 export type ClientTransaction = Omit<TransactionCall, 'deadline' | 'admission'> & {
-  readonly deadline: Deadline
+  readonly deadline: CallDeadline
 }
 
 export async function runTransaction(
@@ -63,17 +62,12 @@ export async function runTransaction(
   return outcome.result === 'committed' ? outcome : pace.resolve(outcome)
 }
 
-/** A transaction locks and unlocks each key. */
-const writesPerKey = 2
-/** The lanes of updates are numbered by their quorum. */
-const transactionKind = -1
-
 /** Connects a transaction to its deadline and to the thread's window for calls. */
 class RunningCall implements TransactionCall {
   readonly keys: TransactionCall['keys']
   readonly id: TransactionCall['id']
   readonly note: TransactionCall['note']
-  readonly admission: CallTicket
+  readonly admission: TransactionAdmission
 
   constructor(
     core: ClusterCore,
@@ -83,20 +77,7 @@ class RunningCall implements TransactionCall {
     this.keys = call.keys
     this.id = call.id
     this.note = call.note
-    const keys = call.keys()
-    const { calls } = core.current.requests
-    const whole = {
-      type: 'call',
-      key: keys[0] as Key,
-      kind: calls.laneFor(transactionKind),
-      weight: writesPerKey * keys.length,
-    } as const
-    this.admission = new CallTicket(calls, whole, call.deadline, () =>
-      shedError(
-        call.deadline,
-        (code, details, reason) => new RingspunError(code, `transaction: ${reason} (no effect)`, details),
-      ),
-    )
+    this.admission = new TransactionAdmission(core.current.requests.calls, call.keys(), call.deadline)
   }
 
   get deadline(): Millis {
@@ -106,7 +87,7 @@ class RunningCall implements TransactionCall {
   change(versions: Versions, keys: readonly Key[]): ReturnType<TransactionCall['change']> {
     const returned = this.call.change(versions, keys)
     return returned instanceof Promise
-      ? this.delay.awaitFunction(this.admission.awaitFunction(returned))
+      ? this.delay.awaitFunction(this.admission.ticket.awaitFunction(returned))
       : returned
   }
 }

@@ -5,7 +5,7 @@ import { isServed } from '../../client/requests/failure.js'
 import { CallDeadline, Deadlines } from '../../client/requests/window/deadline.js'
 import type { WindowedRequest } from '../../client/requests/window/lane.js'
 import { isDataRequest } from '../../client/requests/window/lanes.js'
-import { tickMs } from '../../client/requests/window/pause-clock.js'
+import { PauseClock, tickMs } from '../../client/requests/window/pause-clock.js'
 import { SendWindow } from '../../client/requests/window/send-window.js'
 import type { ClientMessage, Envelope, Message } from '../../core/protocol/envelope.js'
 import { refusalOf } from '../../core/protocol/roles.js'
@@ -30,7 +30,7 @@ export class ClientWindow {
   private isTicking = false
 
   constructor(private readonly ports: ClientWindowPorts) {
-    this.deadlines = new Deadlines(ports.now)
+    this.deadlines = new Deadlines(ports.now, new PauseClock())
     this.window = new SendWindow<SimulatedRequest>(this.deadlines.pauses, {
       now: ports.now,
       ring: ports.ring,
@@ -46,7 +46,11 @@ export class ClientWindow {
     const { message } = envelope
     if (!isDataRequest(message)) return this.ports.send(envelope)
     const begunAt = this.ports.now()
-    const deadline = new CallDeadline(this.deadlines, envelope.deadline - begunAt, isElastic)
+    const deadline = new CallDeadline(
+      this.deadlines,
+      envelope.deadline - begunAt,
+      isElastic ? 'elastic' : 'fixed',
+    )
     const request = { envelope, message, deadline, begunAt, place: undefined, isExempt: false }
     this.requests.set(envelope.request, request)
     this.window.enter(request)
@@ -72,6 +76,7 @@ export class ClientWindow {
   private tickSoon(): void {
     this.isTicking = true
     this.ports.schedule(tickMs, () => {
+      this.deadlines.pauses.tick(this.ports.now())
       this.window.tick()
       this.isTicking = false
       if (this.window.isEmpty) this.deadlines.pauses.stop(this.ports.now())

@@ -97,10 +97,7 @@ export interface ReadPorts {
   readonly isMemoryCache: (key: Key) => boolean
   /** Returns undefined if the request has ended. */
   readonly messageOf: (request: RequestId) => Message | undefined
-  /** Returns the number of requests that the send window has let pass, and that have not ended. */
-  readonly inFlight: () => number
-  /** `bypassesNodes` is true if the response says nothing about the nodes for which other requests wait. */
-  readonly respond: (response: Envelope, bypassesNodes: boolean) => void
+  readonly respond: (response: Envelope) => void
   readonly sendToGateway: (request: Envelope) => void
 }
 
@@ -124,7 +121,6 @@ export class RelayedReads {
   private readonly puts = new WeakMap<Message, Envelope>()
   private readonly batch = new Writer()
   private isBusy = false
-  private isBatchFull = false
 
   /** `post` must copy the bytes before it returns. */
   constructor(
@@ -154,7 +150,6 @@ export class RelayedReads {
   private readonly sendBatch = (): void => {
     const { batch } = this
     batch.reset()
-    this.isBatchFull = this.queue.length > batchRequestsMax
     for (const { get, w } of this.queue.slice(0, batchRequestsMax)) {
       if (get === undefined || w === 0) continue
       const { hash, n, r, conflicts, key } = get.message
@@ -172,9 +167,6 @@ export class RelayedReads {
 
   receive(results: Uint8Array): void {
     const reader = new Reader(results)
-    // The gets behind a full batch are making progress, whatever the nodes do.
-    const isDraining = this.isBatchFull || results.length >= resultBytesMax
-    const bypassesNodes = !isDraining && this.ports.inFlight() > this.queue.length
     let done = 0
     // A response may run a merge function, whose calls extend the queue.
     for (const queued of this.queue) {
@@ -182,8 +174,7 @@ export class RelayedReads {
       if (w > 0 && reader.rest === 0) break
       done++
       if (this.lastOf.get(hash) === queued) this.lastOf.delete(hash)
-      if (get && w > 0 && this.complete(get, reader.u8(), reader.raw(reader.varint()), bypassesNodes))
-        continue
+      if (get && w > 0 && this.complete(get, reader.u8(), reader.raw(reader.varint()))) continue
       const message = this.ports.messageOf(id)
       const request = message && (get ?? this.puts.get(message))
       if (request !== undefined) this.ports.sendToGateway(request)
@@ -194,12 +185,7 @@ export class RelayedReads {
   }
 
   /** Returns false if the get needs a gateway. */
-  private complete(
-    { from, request, message }: Envelope<Get>,
-    node: NodeId,
-    bytes: Buffer,
-    bypassesNodes: boolean,
-  ): boolean {
+  private complete({ from, request, message }: Envelope<Get>, node: NodeId, bytes: Buffer): boolean {
     let object: StoredObject | undefined
     try {
       if (bytes.length > 0) object = merge(undefined, decodeObject(bytes, message.hash), message.conflicts)
@@ -209,7 +195,7 @@ export class RelayedReads {
       return false
     }
     const response = { type: 'get-answered', object, fastest: node } as const
-    if (node !== 0) this.ports.respond(new PlainEnvelope(from, from, request, 0, response), bypassesNodes)
+    if (node !== 0) this.ports.respond(new PlainEnvelope(from, from, request, 0, response))
     else if (object !== undefined) this.known.set(message, object)
     return node !== 0
   }

@@ -3,16 +3,17 @@
 import { expect, test } from 'vitest'
 import { CallTicket } from '../../../dist/client/requests/call-window.js'
 import { pace } from '../../../dist/client/requests/pace.js'
+import { stopTicks } from '../../../dist/client/requests/ticker.js'
 import { CallDeadline } from '../../../dist/client/requests/window/deadline.js'
 import { windowInitial } from '../../../dist/client/requests/window/window-limit.js'
 import { isSent, start } from './virtual-window.js'
 
 function startCalls() {
   const virtual = start()
-  const calls = { window: virtual.window, ticker: { start: () => {} } }
+  const calls = { window: virtual.window, onTick: () => stopTicks(calls.onTick) }
   const tickets = (length: number) =>
     Array.from({ length }, () => {
-      const deadline = new CallDeadline(virtual.deadlines, 5_000, true)
+      const deadline = new CallDeadline(virtual.deadlines, 5_000, 'elastic')
       const ticket = new CallTicket(calls, { type: 'call', key: 'b\0k', kind: 0, weight: 1 }, deadline)
       void ticket.enter()
       return ticket
@@ -44,7 +45,7 @@ test('calls that write nothing keep their lane moving, but do not raise the limi
   const burst = tickets(1_000)
   pass(8_500, () => {
     const ticket = state.inFlight.shift()
-    ticket.leave(false)
+    ticket.leave('moved-on')
     ticket.deadline.end(true)
     settle()
   })
@@ -53,6 +54,6 @@ test('calls that write nothing keep their lane moving, but do not raise the limi
 
 test('calls that write raise the limit', () => {
   const { window, tickets } = startCalls()
-  tickets(windowInitial)[0].leave(true)
+  tickets(windowInitial)[0].leave('written')
   expect(window.limit.requests).toBe(windowInitial + 1)
 })

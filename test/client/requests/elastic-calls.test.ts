@@ -95,10 +95,10 @@ test('a sent call keeps its deadline when an overload begins, but a shorter time
   const put = { type: 'put', change: 'value', condition: 'none', key: 'b\0k', hash: 1, value: [] }
   const [elastic, fixed] = [new QueuedPut(core, put, {}), new QueuedPut(core, put, { timeout: timeoutMs })]
   const [stored, failed] = [elastic, fixed].map((call) => call.begin().catch(({ code }) => code))
-  const { backlog } = elastic.startWaiting().deadline
-  backlog.noteProgress(now() + 60_000)
+  elastic.deadline.startWaiting(put.key, now())
+  elastic.deadline.advance(now() + 60_000)
   void sendForAll([elastic, fixed], put).then(() => elastic.resolve('stored'))
-  backlog.noteRefusal(now())
+  elastic.deadline.backlog.noteRefusal(now())
   expect(await failed).toBe('deadline')
   await sleep(20)
   respond()

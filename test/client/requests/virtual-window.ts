@@ -1,6 +1,7 @@
 // Drives a send window in virtual time. The test plays the nodes.
 
 import { CallDeadline, Deadlines } from '../../../dist/client/requests/window/deadline.js'
+import { PauseClock } from '../../../dist/client/requests/window/pause-clock.js'
 import { exemptMax, SendWindow } from '../../../dist/client/requests/window/send-window.js'
 
 export const isSent = ({ sentAt }) => sentAt !== undefined
@@ -11,7 +12,7 @@ export const elastic = { isElastic: true }
 function createWindow() {
   const deferred = []
   const state = { now: 10_000, sent: [], shed: [], inFlight: [] }
-  const deadlines = new Deadlines(() => state.now)
+  const deadlines = new Deadlines(() => state.now, new PauseClock())
   const window = new SendWindow(deadlines.pauses, {
     now: () => state.now,
     ring: () => undefined,
@@ -29,12 +30,16 @@ function createWindow() {
     },
     waiting: () => {},
   })
-  return { deferred, state, deadlines, window }
+  const tick = () => {
+    deadlines.pauses.tick(state.now)
+    window.tick()
+  }
+  return { deferred, state, deadlines, window, tick }
 }
 
 /** `exemptions` are the exempt places that stay free. Requests that never end take the others. */
 export function start({ exemptions = 0 } = {}) {
-  const { deferred, state, deadlines, window } = createWindow()
+  const { deferred, state, deadlines, window, tick } = createWindow()
   let lastHash = 0
   const call = ({
     bucket = 'b',
@@ -58,7 +63,11 @@ export function start({ exemptions = 0 } = {}) {
       value,
       ...rest,
     }
-    const request = { message, deadline: new CallDeadline(deadlines, timeout, isElastic), begunAt: state.now }
+    const request = {
+      message,
+      deadline: new CallDeadline(deadlines, timeout, isElastic ? 'elastic' : 'fixed'),
+      begunAt: state.now,
+    }
     window.enter(request)
     return request
   }
@@ -87,16 +96,16 @@ export function start({ exemptions = 0 } = {}) {
       state.now += 10
       eachStep()
       if (state.now % 100 !== 0) continue
-      window.tick()
+      tick()
       settle()
     }
   }
   /** Advances the time while the thread is blocked. */
   const block = (ms) => {
     state.now += ms
-    window.tick()
+    tick()
   }
-  window.tick()
+  tick()
   calls(exemptMax - exemptions)
   state.sent = []
   state.inFlight = []

@@ -26,17 +26,12 @@ function holding(bytes: Uint8Array) {
 function connect(shared: object | undefined, w = 2) {
   const open = new Map()
   const events: string[] = []
-  const bypasses: boolean[] = []
   const batches: Buffer[] = []
   const ports = {
     wOf: () => w,
     isMemoryCache: () => false,
     messageOf: (request) => open.get(request),
-    inFlight: () => open.size,
-    respond: ({ request }, bypassesNodes) => {
-      events.push(`answered ${request}`)
-      bypasses.push(bypassesNodes)
-    },
+    respond: ({ request }) => events.push(`answered ${request}`),
     sendToGateway: ({ request }) => events.push(`sent ${request}`),
   }
   const reads = new RelayedReads(ports, (gets) => batches.push(Buffer.from(gets)))
@@ -50,7 +45,7 @@ function connect(shared: object | undefined, w = 2) {
     reads.receive(Buffer.from(answerReads(shared, batches.pop())))
     return events.splice(0)
   }
-  return { reads, open, call, roundTrip, bypasses }
+  return { reads, open, call, roundTrip }
 }
 
 test("a key's requests follow a declined get in call order, unless they have ended", async () => {
@@ -81,29 +76,6 @@ test('large results take several round trips, and a put waits for all of them', 
   call(4, 'put')
   expect(await roundTrip()).toEqual(['answered 1', 'answered 2'])
   expect(await roundTrip()).toEqual(['answered 3', 'sent 4'])
-})
-
-test('a response bypasses the nodes only while another request is waiting for one', async () => {
-  const { open, call, roundTrip, bypasses } = connect(holding(encodeObject(objectOf(1), hash)))
-  for (const request of [1, 2]) call(request, 'get')
-  await roundTrip()
-  open.clear()
-  call(3, 'put')
-  call(4, 'get')
-  await roundTrip()
-  expect(bypasses).toEqual([false, false, true])
-})
-
-test.each([
-  ['large', 3, 200_000],
-  ['many', 257, 1],
-])('the responses to %s gets count as progress until the last batch', async (_name, count, bytes) => {
-  const { call, roundTrip, bypasses } = connect(holding(encodeObject(objectOf(1, Buffer.alloc(bytes)), hash)))
-  call(0, 'put')
-  for (let request = 1; request <= count; request++) call(request, 'get')
-  await roundTrip()
-  await roundTrip()
-  expect(bypasses).toEqual([...Array(count - 1).fill(false), true])
 })
 
 test('only the get of a cache reads the memory of a slow node', async () => {

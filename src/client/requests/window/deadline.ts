@@ -1,15 +1,17 @@
-// The deadline of a call. A `timeout` that the application has passed gives a fixed deadline. The default
-// timeout gives an elastic one, which moves while the thread is paused (pause-clock.ts) and while the call
-// waits in a queue that drains (backlog.ts).
+// The deadline of a call of a bucket, a cache or a transaction, through all of its steps. A `timeout` that
+// the application has passed gives a fixed deadline. The default timeout gives an elastic one, which starts
+// again whenever the queue in which the call stands moves, and excuses the thread's longest pause since then.
 //
-// Invariant: a deadline is never earlier than the timeout, and an elastic one never later than `burstMsMax`.
+// Invariant: a deadline is never earlier than the timeout, and no queue moves it beyond `burstMsMax`.
 
 import { limits } from '../../../base/limits.js'
 import { getOrInsert } from '../../../base/maps.js'
 import type { Key, Millis } from '../../../base/units.js'
+import type { RequestOptions } from '../../api/api.js'
 import { writtenBucket } from '../../catalog/write-gate.js'
 import { Backlog, type WaitingCall } from './backlog.js'
-import { PauseClock } from './pause-clock.js'
+import type { Line, LinePlace } from './line.js'
+import type { PauseClock } from './pause-clock.js'
 
 export interface Deadline {
   readonly timeoutMs: Millis
@@ -25,48 +27,60 @@ export interface Deadline {
   blockedMs(at: Millis): Millis
   /** Adds the call to the backlog of the key's bucket, unless it is there already. */
   startWaiting(key: Key, at: Millis): void
-  /** Notes that a request ahead of this call has succeeded. */
-  noteProgress(at: Millis): void
-  /** Removes the call from its backlog. */
+  /** Notes that the queue in which the call stands has moved at this time. */
+  advance(at: Millis): void
+  /** Excuses all pauses during a step that has succeeded. `pausedBefore` is their total at its start. */
+  noteResponse(pausedBefore: Millis): void
+  /** Removes the call from its line and its backlog. Only the first call has an effect. */
   end(isSuccess: boolean): void
 }
 
 /** A number of milliseconds gives a fixed deadline. */
 export type Timeout = Millis | Deadline
 
-/** The state that the deadlines of one thread share. */
+/** Marks the options of a bucket's call that is a step of another call, and keeps that call's deadline. */
+export const stepOf: unique symbol = Symbol('stepOf')
+export type StepOptions = RequestOptions & { readonly [stepOf]?: CallDeadline | undefined }
+
+/** A cache's change takes no `timeout` of its own, so even the cluster's fixed one excuses a pause. */
+export type DeadlineKind = 'fixed' | 'pausable' | 'elastic'
+
+/**
+ * The backlogs of one thread, by bucket. They count calls instead of requests, because a call may pass
+ * through several queues: behind its key, for its turn to start, and in a lane.
+ */
 export class Deadlines {
-  readonly pauses = new PauseClock()
-  /** The backlogs that are not empty, by bucket. */
+  /** Only those that are not empty. */
   readonly backlogs = new Map<string, Backlog>()
   /** The recent successes of waiting calls that no call has replaced, and all those of the current tick. */
   private vacancies = 0
   private successesInTick = 0
   private tickedAt: Millis = 0
 
-  constructor(readonly now: () => Millis) {}
+  constructor(
+    readonly now: () => Millis,
+    readonly pauses: PauseClock,
+  ) {}
 
+  /** A call that replaces one of any bucket may be its next step. */
   join(call: WaitingCall, bucket: string): Backlog {
-    const backlog = getOrInsert(this.backlogs, bucket, () => new Backlog(bucket))
+    const backlog = getOrInsert(this.backlogs, bucket, () => new Backlog())
     const replaces = this.vacancies > 0
     if (replaces) this.vacancies--
     backlog.add(call, this.pauses.tickedAt, replaces)
     return backlog
   }
 
-  leave(call: WaitingCall, backlog: Backlog, isSuccess: boolean): void {
-    backlog.calls.remove(call)
-    if (backlog.calls.size === 0) this.backlogs.delete(backlog.bucket)
+  leave(call: WaitingCall, bucket: string, isSuccess: boolean): void {
+    const backlog = this.backlogs.get(bucket) as Backlog
+    backlog.remove(call, isSuccess)
+    if (backlog.calls.size === 0) this.backlogs.delete(bucket)
     if (!isSuccess) return
-    const { pauses } = this
-    const at = this.now()
-    pauses.noteSuccess(at)
-    backlog.noteSuccess(pauses.runningTime(at))
     // A vacancy lasts for two ticks at most, so that a burst that has drained cannot hide a later overload.
-    if (this.tickedAt !== pauses.tickedAt) {
+    if (this.tickedAt !== this.pauses.tickedAt) {
       this.vacancies = Math.min(this.vacancies, this.successesInTick)
       this.successesInTick = 0
-      this.tickedAt = pauses.tickedAt
+      this.tickedAt = this.pauses.tickedAt
     }
     this.vacancies++
     this.successesInTick++
@@ -78,15 +92,29 @@ export class CallDeadline implements Deadline, WaitingCall {
   next: WaitingCall | undefined = undefined
   backlog: Backlog | undefined = undefined
   joinedAt: Millis = 0
+  outcome: 'open' | 'succeeded' | 'failed' = 'open'
+  /** The line that moves with this call. The call also moves with the line, unless `isWaiting` is false. */
+  line: Line | undefined = undefined
+  isWaiting = true
+  /** The call or batch of which this is a step. It moves with this call too. */
+  whole: Pick<Deadline, 'advance'> | undefined = undefined
+  private place: LinePlace | undefined = undefined
+  private bucket = ''
+  private movedAt: Millis
+  /** The pauses that were excused when a step last succeeded, and the time from which later ones count. */
+  private excusedMs: Millis = 0
+  private pausesFrom: Millis
   private pausedBefore: Millis
-  private hasEnded = false
+  private suspendedAt: Millis | undefined = undefined
 
   constructor(
     private readonly thread: Deadlines,
     readonly timeoutMs: Millis,
-    private readonly isElastic: boolean,
+    readonly kind: DeadlineKind,
     public begunAt: Millis = thread.now(),
   ) {
+    this.movedAt = begunAt
+    this.pausesFrom = begunAt
     this.pausedBefore = thread.pauses.pausedMs(begunAt)
   }
 
@@ -96,16 +124,40 @@ export class CallDeadline implements Deadline, WaitingCall {
 
   /** Starts the timeout again, for a write that has only reserved its place so far. */
   restart(): void {
-    this.begunAt = this.thread.now()
+    if (this.whole instanceof CallDeadline) return
+    this.begunAt = this.movedAt = this.pausesFrom = this.thread.now()
     this.pausedBefore = this.thread.pauses.pausedMs(this.begunAt)
   }
 
+  /** Returns the deadline for a step of this call that waits in queues of its own, such as a request. */
+  forStep(): CallDeadline {
+    this.followLine()
+    const step = new CallDeadline(this.thread, this.timeoutMs, this.kind, this.begunAt)
+    step.movedAt = this.movedAt
+    step.excusedMs = this.excusedMs
+    step.pausesFrom = this.pausesFrom
+    step.pausedBefore = this.pausedBefore
+    step.whole = this
+    return step
+  }
+
+  /** Makes a deadline that another process has passed on end at this time, whatever pauses came before. */
+  setEnd(endsAt: Millis): this {
+    this.begunAt = this.movedAt = endsAt - this.timeoutMs
+    return this
+  }
+
   endsAt(at: Millis): Millis {
-    const { begunAt, pausedBefore, timeoutMs, backlog } = this
-    if (!this.isElastic || backlog?.isOverloaded) return begunAt + timeoutMs
-    const pausedMs = this.thread.pauses.excusedMs(begunAt, pausedBefore, at)
-    const drainedMs = backlog?.excusedMs(begunAt - pausedBefore) ?? 0
-    return begunAt + Math.min(timeoutMs + pausedMs + drainedMs, limits.burstMsMax)
+    const suspendedMs = at - (this.suspendedAt ?? at)
+    if (this.kind === 'fixed' || this.backlog?.isOverloaded) return this.earliestEnd + suspendedMs
+    this.followLine()
+    return this.movedAt + this.timeoutMs + this.pausesExcused(at) + suspendedMs
+  }
+
+  private pausesExcused(at: Millis): Millis {
+    const { pauses } = this.thread
+    const pausedMs = pauses.pausedMs(at) - this.pausedBefore
+    return pausedMs <= 0 ? 0 : Math.min(pausedMs, this.excusedMs + pauses.excusedMs(this.pausesFrom, at))
   }
 
   blockedMs(at: Millis): Millis {
@@ -113,19 +165,81 @@ export class CallDeadline implements Deadline, WaitingCall {
     return 2 * pausedMs > at - this.begunAt && !this.backlog?.isOverloaded ? Math.round(pausedMs) : 0
   }
 
-  startWaiting(key: Key, at: Millis): void {
-    if (this.backlog !== undefined || this.hasEnded) return
-    this.joinedAt = this.thread.pauses.runningTime(at)
-    this.backlog = this.thread.join(this, writtenBucket(key))
+  /** Takes a place behind the calls of `line`. Returns false if the line refuses it. */
+  joinLine(at: Millis): boolean {
+    this.place = this.line?.join(this.timeoutMs, this.thread.pauses, at)
+    return this.place !== undefined
   }
 
-  noteProgress(at: Millis): void {
-    this.backlog?.noteProgress(this.thread.pauses.runningTime(at))
+  /** The call keeps the time that the line has given it so far. */
+  leaveLine(isSuccess: boolean): void {
+    this.followLine()
+    if (this.place !== undefined) this.line?.leave(this.place, isSuccess)
+    this.line = this.place = undefined
+  }
+
+  startWaiting(key: Key, at: Millis): void {
+    if (this.backlog !== undefined || this.outcome !== 'open') return
+    this.joinedAt = this.thread.pauses.runningTime(at)
+    this.bucket = writtenBucket(key)
+    this.backlog = this.thread.join(this, this.bucket)
+  }
+
+  /** Called when the call starts, if others of its line run beside it. */
+  stopWaiting(): void {
+    this.followLine()
+    this.isWaiting = false
+  }
+
+  private followLine(): void {
+    if (this.line !== undefined && this.isWaiting) this.moveTo(this.line.movedAt)
+  }
+
+  private moveTo(time: Millis): void {
+    const at = Math.min(time, this.begunAt + limits.burstMsMax - this.timeoutMs)
+    if (at <= this.movedAt || this.kind !== 'elastic') return
+    this.movedAt = at
+    if (at <= this.pausesFrom) return
+    this.pausesFrom = at
+    this.excusedMs = 0
+  }
+
+  advance(at: Millis): void {
+    this.moveTo(at)
+    this.line?.advance(at)
+    this.whole?.advance(at)
+  }
+
+  noteResponse(pausedBefore: Millis = this.pausedBefore): void {
+    const at = this.thread.now()
+    const stepMs = this.thread.pauses.pausedMs(at) - pausedBefore
+    if (stepMs <= 0) return
+    this.excusedMs = Math.max(this.pausesExcused(at), this.excusedMs + stepMs)
+    this.pausesFrom = at
+  }
+
+  /** Leaves out the time until `resume`, which the call spends in a cache's tier or behind one. */
+  suspend(at: Millis): void {
+    this.followLine()
+    this.suspendedAt ??= at
+  }
+
+  resume(at: Millis): void {
+    if (this.suspendedAt === undefined) return
+    const suspendedMs = at - this.suspendedAt
+    this.excusedMs = Math.min(this.pausesExcused(at), Math.max(0, this.suspendedAt - this.movedAt))
+    this.pausesFrom = at
+    this.begunAt += suspendedMs
+    this.movedAt += suspendedMs
+    this.suspendedAt = undefined
   }
 
   end(isSuccess: boolean): void {
-    if (this.backlog !== undefined && !this.hasEnded) this.thread.leave(this, this.backlog, isSuccess)
-    this.hasEnded = true
+    if (this.outcome !== 'open') return
+    this.outcome = isSuccess ? 'succeeded' : 'failed'
+    if (isSuccess && (this.line !== undefined || this.whole !== undefined)) this.advance(this.thread.now())
+    this.leaveLine(isSuccess)
+    if (this.backlog !== undefined) this.thread.leave(this, this.bucket, isSuccess)
   }
 }
 
@@ -157,8 +271,12 @@ export class StepDeadline implements Deadline {
     for (const { deadline } of this.calls) deadline.startWaiting(key, at)
   }
 
-  noteProgress(at: Millis): void {
-    this.calls[0]?.deadline.noteProgress(at)
+  advance(at: Millis): void {
+    for (const { deadline } of this.calls) deadline.advance(at)
+  }
+
+  noteResponse(pausedBefore: Millis): void {
+    for (const { deadline } of this.calls) deadline.noteResponse(pausedBefore)
   }
 
   /** The calls outlast their step. */

@@ -7,7 +7,7 @@
 import { Chain, type Link } from '../../../base/chain.js'
 import type { Key, Millis } from '../../../base/units.js'
 import type { Message } from '../../../core/protocol/envelope.js'
-import { shortShare } from './backlog.js'
+import { queueShare, shortShare } from './backlog.js'
 import type { Deadline } from './deadline.js'
 
 /** An update or a transaction, which passes through a window as a whole (../call-window.ts). */
@@ -70,8 +70,7 @@ const reserveMsMax: Millis = 500
 const claimShareMax = 0.75
 /** Queues at the nodes can suddenly grow by this multiple, when refusals start to compete for the CPU. */
 const queueMargin = 2
-/** A sustained queue is too long from this share of a timeout, and is then kept to the smaller share. */
-const queueShare = 0.6
+/** After its first refusal, a queue is kept to this share of a timeout. */
 const overloadedQueueShare = 0.4
 
 export class Lane {
@@ -84,6 +83,8 @@ export class Lane {
   started = 0
   /** When the lane last got a response, or sent a request while it had none in flight. */
   progressAt: Millis = 0
+  /** The real time at which a success last brought the lane's other requests nearer to their end. */
+  movedAt: Millis = 0
   /** True while the lane gets no response, although later requests of other lanes do. */
   isStalled = false
   /** The shortest latency, which is what a request takes without queueing. */
@@ -96,6 +97,11 @@ export class Lane {
 
   get isEmpty(): boolean {
     return this.waiting.size === 0 && this.sent.size === 0
+  }
+
+  /** A request that has passed an older one helps only those that are still waiting. */
+  noteSuccess(place: Place, at: Millis): void {
+    if (place === this.sent.first || this.waiting.size > 0) this.movedAt = at
   }
 
   noteResponse(latencyMs: Millis, runningAt: Millis): void {

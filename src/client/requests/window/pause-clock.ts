@@ -1,8 +1,6 @@
-// Measures how long this thread has been paused, by the lateness of a periodic timer. A pause is any time in
-// which the event loop does not turn: a long loop, `execSync`, a breakpoint or a lack of CPU time.
-//
-// A default timeout excuses pauses while the nodes respond. Since their last success, it excuses only the
-// longest one, or a busy thread would wait many timeouts for nodes that hang.
+// Measures how long this thread has been paused, by the lateness of a periodic timer (../ticker.ts). A pause
+// is any time in which the event loop does not turn: a long loop, `execSync`, a breakpoint or a lack of CPU
+// time.
 //
 // Invariant: the running time, which leaves out the pauses, never goes backwards.
 
@@ -12,8 +10,8 @@ import type { Millis } from '../../../base/units.js'
 export const tickMs: Millis = 100
 /** Timers are this late even in an idle thread. */
 const jitterMs: Millis = 10
-/** A shorter running time proves no silence: a pause can delay both a request and its response. */
-const roundTripMs: Millis = 3 * tickMs
+/** Fewer ticks prove no silence: one pause can delay a request, and the next one its response. */
+const roundTripTicks = 3
 
 interface Pause {
   readonly ms: Millis
@@ -25,18 +23,18 @@ export class PauseClock {
   private earlierMs: Millis = 0
   /** The time from which the next tick is late. */
   private dueAt: Millis = Number.POSITIVE_INFINITY
-  private succeededAt: Millis = 0
-  private pausedAtSuccess: Millis = 0
-  /** The pauses since the last success that are longer than all later ones, oldest first. */
+  /** The pauses that are longer than all later ones, and those of the last few ticks, both oldest first. */
   private readonly longest: Pause[] = []
+  private readonly recent: Pause[] = []
 
   /** Call this when the timer starts, and whenever it fires. */
   tick(at: Millis): void {
-    const { longest } = this
-    const ms = at - this.dueAt
-    while (ms >= (longest.at(-1)?.ms ?? Number.POSITIVE_INFINITY)) longest.pop()
-    if (ms > 0) longest.push({ ms, endedAt: at })
-    this.earlierMs = this.pausedMs(at)
+    const { longest, recent } = this
+    const pause = { ms: Math.max(0, at - this.dueAt), endedAt: at }
+    while (pause.ms >= (longest.at(-1)?.ms ?? Number.POSITIVE_INFINITY)) longest.pop()
+    longest.push(pause)
+    if (recent.push(pause) > roundTripTicks) recent.shift()
+    this.earlierMs += pause.ms
     this.tickedAt = at
     this.dueAt = at + tickMs + jitterMs
   }
@@ -56,20 +54,18 @@ export class PauseClock {
     return at - this.pausedMs(at)
   }
 
-  noteSuccess(at: Millis): void {
-    this.succeededAt = at
-    this.pausedAtSuccess = this.pausedMs(at)
-    if (this.longest.length > 0) this.longest.length = 0
-  }
-
-  /** Returns the length of the pauses that a call may excuse. `pausedBefore` is `pausedMs(begunAt)`. */
-  excusedMs(begunAt: Millis, pausedBefore: Millis, at: Millis): Millis {
-    const pausedMs = Math.max(0, this.pausedMs(at) - pausedBefore)
-    const answeredMs = Math.max(0, this.pausedAtSuccess - pausedBefore)
-    const from = Math.max(begunAt, this.succeededAt)
-    if (pausedMs <= answeredMs || at - from - (pausedMs - answeredMs) < roundTripMs) return pausedMs
-    let longestMs = Math.max(0, at - Math.max(from, this.dueAt))
-    for (const { ms, endedAt } of this.longest) longestMs = Math.max(longestMs, Math.min(ms, endedAt - from))
-    return answeredMs + longestMs
+  /**
+   * Returns the longest pause since `from`. Excusing all of them would make a busy thread wait many timeouts
+   * for nodes that hang. Until a response can have arrived, they count as one.
+   */
+  excusedMs(from: Millis, at: Millis): Millis {
+    const { longest, recent } = this
+    const areOne = recent.length < roundTripTicks || (recent[0] as Pause).endedAt <= from
+    let excusedMs = Math.max(0, at - Math.max(from, this.dueAt))
+    for (const { ms, endedAt } of areOne ? recent : longest) {
+      const sinceMs = Math.max(0, Math.min(ms, endedAt - from))
+      excusedMs = areOne ? excusedMs + sinceMs : Math.max(excusedMs, sinceMs)
+    }
+    return excusedMs
   }
 }

@@ -13,7 +13,6 @@
 import { assert } from '../../../base/assert.js'
 import { limits } from '../../../base/limits.js'
 import type { Millis } from '../../../base/units.js'
-import { isExact } from '../../../core/protocol/write.js'
 import type { Ring } from '../../../core/ring/ring.js'
 import { type Lane, Place, type WholeCall, type WindowedRequest } from './lane.js'
 import { countedBytes, type DataRequest, keyOf, Lanes, weightOf } from './lanes.js'
@@ -73,10 +72,6 @@ export class SendWindow<R extends WindowedRequest> {
   /** Whether no request has a place, so that the window needs no ticks. */
   get isEmpty(): boolean {
     return this.sent === 0 && this.waiting === 0
-  }
-
-  get inFlight(): number {
-    return this.exempt + this.sent
   }
 
   /** Sends or sheds a request, now or later. Call `leave` when it ends. */
@@ -164,21 +159,14 @@ export class SendWindow<R extends WindowedRequest> {
     this.stalledBytes += bytes
   }
 
-  /**
-   * Call this before `leave` if the request has ended with a response. `bypassesNodes` is true if a holder
-   * has answered it from memory while other requests wait for nodes.
-   */
-  answered({ message, place }: R, isSuccess: boolean, bypassesNodes = false): void {
-    // The gateway answers exact gets from shared memory even while the nodes hang, and so does a holder.
-    const provesNothing =
-      (message.type === 'get' && isExact(message)) || (bypassesNodes && !place?.lane.waiting.size)
-    if (isSuccess && !provesNothing) this.pauses.noteSuccess(this.ports.now())
+  /** Call this before `leave` if the request has ended with a response. */
+  answered({ place }: R, isSuccess: boolean): void {
     if (place?.state !== 'sent') return
     const { lane, since } = place
     const at = this.ports.now()
     const runningAt = this.pauses.runningTime(at)
     lane.noteResponse(runningAt - since, runningAt)
-    if (isSuccess) lane.waiting.first?.request.deadline.noteProgress(at)
+    if (isSuccess) lane.noteSuccess(place, at)
     this.setStalled(lane, false)
     this.answeredUpTo = Math.max(this.answeredUpTo, since)
     this.limit.noteResponse(place, this.sent - this.stalledSent, at, runningAt)
@@ -188,8 +176,11 @@ export class SendWindow<R extends WindowedRequest> {
   }
 
   /** Call this before `leave` if the request makes room without a response whose latency counts. */
-  movedOn({ place }: R): void {
-    if (place?.state === 'sent') place.lane.progressAt = this.pauses.runningTime(this.ports.now())
+  movedOn({ place }: R, isSuccess: boolean): void {
+    if (place?.state !== 'sent') return
+    const at = this.ports.now()
+    place.lane.progressAt = this.pauses.runningTime(at)
+    if (isSuccess) place.lane.noteSuccess(place, at)
   }
 
   /** Does nothing if the request is not in the window. */
@@ -248,6 +239,7 @@ export class SendWindow<R extends WindowedRequest> {
   private sendFirst(lane: Lane, at: Millis): boolean {
     const runningAt = this.pauses.runningTime(at)
     for (let place = lane.waiting.first; place && this.hasBytes(place); place = lane.waiting.first) {
+      place.request.deadline.advance(lane.movedAt)
       if (lane.hasWaitedTooLong(place, at, runningAt) || !lane.canFinish(place, at)) this.shed(place)
       else {
         this.send(place, at, true)
@@ -262,18 +254,20 @@ export class SendWindow<R extends WindowedRequest> {
     this.ports.shed(request as R, true)
   }
 
-  /** Finds stalled lanes and late requests. Call it every `tickMs` until the window is empty. */
+  /** Moves deadlines, and finds stalled lanes and late requests. Call it after each tick of the clock. */
   tick(): void {
     const at = this.ports.now()
-    this.pauses.tick(at)
     const runningAt = this.pauses.runningTime(at)
     const lanes = this.lanes.prune()
     this.assertTotals(lanes)
     const isSilent = (lane: Lane) => lane.sent.size > 0 && runningAt - lane.progressAt >= stallMs
     for (const lane of lanes) {
       if (isSilent(lane) && this.answeredUpTo > lane.progressAt) this.setStalled(lane, true)
+      for (let place = lane.sent.first; place !== undefined; place = place.next)
+        place.request.deadline.advance(lane.movedAt)
       for (let place = lane.waiting.first; place !== undefined; ) {
         const { next } = place
+        place.request.deadline.advance(lane.movedAt)
         if (at >= place.safeUntil && lane.hasWaitedTooLong(place, at, runningAt)) this.shed(place)
         place = next
       }

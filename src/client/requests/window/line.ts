@@ -1,0 +1,49 @@
+// A line holds the calls that wait for each other instead of for room: the writes or changes of one key, or
+// transactions that share keys. It moves when one of them succeeds, or advances in another queue.
+//
+// Invariant: a line refuses a call only while it both moves and keeps growing. The timeouts bound one that
+// stands.
+
+import type { Millis } from '../../../base/units.js'
+import { Backlog, queueShare, type WaitingCall } from './backlog.js'
+import type { PauseClock } from './pause-clock.js'
+
+export interface LinePlace extends WaitingCall {
+  /** The line's `served` when the call arrived. */
+  readonly servedBefore: number
+}
+
+export class Line {
+  private ownMovedAt: Millis = 0
+  private served = 0
+  private backlog: Backlog | undefined
+
+  get movedAt(): Millis {
+    return this.ownMovedAt
+  }
+
+  advance(at: Millis): void {
+    if (at > this.ownMovedAt) this.ownMovedAt = at
+  }
+
+  /** Returns undefined if the call is refused. */
+  join(timeoutMs: Millis, pauses: PauseClock, at: Millis): LinePlace | undefined {
+    this.backlog ??= new Backlog()
+    const { backlog, served } = this
+    const joinedAt = pauses.runningTime(at)
+    const first = backlog.calls.first as LinePlace | undefined
+    const servedSince = served - (first?.servedBefore ?? served)
+    if (first !== undefined && servedSince > 0 && backlog.isSustained) {
+      const waitMs = (backlog.calls.size * (joinedAt - first.joinedAt)) / servedSince
+      if (waitMs > queueShare * timeoutMs) return undefined
+    }
+    const place = { timeoutMs, joinedAt, servedBefore: served, previous: undefined, next: undefined }
+    backlog.add(place, pauses.tickedAt, servedSince === 0)
+    return place
+  }
+
+  leave(place: LinePlace, isSuccess: boolean): void {
+    this.backlog?.remove(place, isSuccess)
+    if (isSuccess) this.served++
+  }
+}

@@ -1,0 +1,103 @@
+// Tests in virtual time when the line of a key moves its calls' deadlines, and when it refuses a call.
+
+import { describe, expect, test } from 'vitest'
+import { CallDeadline } from '../../../dist/client/requests/window/deadline.js'
+import { Line } from '../../../dist/client/requests/window/line.js'
+import { KeyQueue } from '../../../dist/client/requests/write-queue.js'
+import { TransactionAdmission } from '../../../dist/client/transactions/admission.js'
+import { elastic, start } from './virtual-window.js'
+
+function startLine() {
+  const virtual = start()
+  const { state, deadlines, pass } = virtual
+  const line = new Line()
+  const waiting = []
+  const ended = { refused: 0, expired: 0, served: 0, longestMs: 0 }
+  const join = (to = line) => {
+    const deadline = Object.assign(new CallDeadline(deadlines, 5_000, 'elastic'), { line: to })
+    if (!deadline.joinLine(state.now)) ended.refused++
+    else if (to === line) waiting.push(deadline)
+    return deadline
+  }
+  /** A period of 0 stands for never. */
+  const run = (ms: number, arriveEveryMs: number, serveEveryMs: number) =>
+    pass(ms, () => {
+      if (state.now % arriveEveryMs === 0) join()
+      for (; waiting[0]?.endsAt(state.now) <= state.now; ended.expired++) waiting.shift().end(false)
+      if (state.now % serveEveryMs !== 0 || waiting.length === 0) return
+      ended.longestMs = Math.max(ended.longestMs, state.now - waiting[0].begunAt)
+      ended.served++
+      waiting.shift().end(true)
+    })
+  return { ...virtual, line, join, run, ended }
+}
+
+describe('a line', () => {
+  test.each([
+    [180, 250],
+    [240, 250],
+    [10, 20],
+  ])('with a call every %i ms and a success every %i ms refuses the excess, and serves the rest', (a, b) => {
+    const { run, ended } = startLine()
+    run(200_000, a, b)
+    expect(ended.refused).toBeGreaterThan(0)
+    expect([ended.expired, ended.served >= 200_000 / b - 2]).toEqual([0, true])
+    expect(ended.longestMs).toBeLessThan(8_000)
+  })
+
+  test('serves a burst whole, also beside steady calls', () => {
+    const { join, run, ended } = startLine()
+    for (let count = 0; count < 200; count++) join()
+    run(110_000, 500, 250)
+    expect([ended.refused, ended.expired]).toEqual([0, 0])
+  })
+
+  test('refuses nothing while it stands, nor when it moves again', () => {
+    const { run, ended } = startLine()
+    run(7_000, 100, 0)
+    run(3_000, 100, 10)
+    expect(ended).toMatchObject({ refused: 0, expired: 20 })
+  })
+
+  test('does not move the calls of another key, nor a call that has left it', () => {
+    const { state, join, run } = startLine()
+    const [other, left] = [join(new Line()), join()]
+    left.leaveLine(false)
+    left.end = () => {}
+    run(3_000, 100, 100)
+    expect([other.endsAt(state.now), left.endsAt(state.now)]).toEqual([other.earliestEnd, left.earliestEnd])
+  })
+
+  test('moves while its first call waits in a lane that moves', () => {
+    const { state, line, join, calls, serve, pass } = startLine()
+    calls(3_000, elastic).at(-1).deadline.line = line
+    const behind = join()
+    pass(8_000, () => serve(2))
+    expect(behind.endsAt(state.now)).toBe(state.now + 5_000)
+  })
+
+  test('moves with the batch that has reserved its first place', () => {
+    const [queue, batch] = [new KeyQueue(undefined, 'b\0k', 1), new Line()]
+    queue.add({ isReady: false, isSettled: false, batch })
+    batch.advance(7)
+    expect(queue.movedAt).toBe(7)
+  })
+})
+
+test('a transaction moves with all that it waits for, also through others, until it starts', () => {
+  const { state, deadlines, window } = start({ exemptions: 2 })
+  const begin = (...ahead) => {
+    const deadline = new CallDeadline(deadlines, 5_000, 'elastic')
+    const admission = new TransactionAdmission({ laneFor: () => 0, window }, ['b\0k'], deadline)
+    admission.ticket.enter = () => {}
+    if (ahead.length > 0) admission.queueBehind(ahead.map((each) => each.admission))
+    return { admission, deadline }
+  }
+  const [a, b, unrelated] = [begin(), begin(), begin()]
+  const last = begin(begin(a, b))
+  a.admission.enter()
+  state.now += 50
+  b.deadline.end(true)
+  const gained = [a, unrelated, last].map(({ deadline }) => deadline.endsAt(state.now) - deadline.earliestEnd)
+  expect(gained).toEqual([0, 0, 50])
+})
