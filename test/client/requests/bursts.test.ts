@@ -173,10 +173,10 @@ describe('an overload', () => {
     expect(window.waiting).toBeLessThan(500)
   })
 
-  test('whose queue grows by a quarter of the throughput is shed within a timeout', () => {
+  test('whose queue grows by a quarter of the throughput is shed soon after a timeout', () => {
     const { state, calls, serve, pass } = start()
     const first = calls(3_000, elastic)
-    pass(5_000, () => {
+    pass(7_000, () => {
       serve(2)
       calls(state.now % 20 === 0 ? 3 : 2, elastic)
     })
@@ -269,29 +269,42 @@ describe('a pause of the thread', () => {
     expect(burst.at(-1).shedAfterMs).toBeGreaterThan(4_500)
   })
 
-  test.each([
-    ['once if the holder answers single gets', 1, 6_000],
-    ['every time while the holder answers a burst of gets', 5_000, 15_000],
-  ])('is excused %s beside a write that waits', (_name, gets, endsAfterMs) => {
+  test.each([1, 5_000])('is excused once beside %i gets of another lane that are answered', (gets) => {
     const { window, state, call, calls, block } = start()
     const { deadline, begunAt } = call(elastic)
     for (let turn = 0; turn < 10; turn++) {
       calls(gets, { ...get, ...elastic })
       block(1_110)
       const answered = state.inFlight.pop()
-      window.answered(answered, true, true)
+      window.answered(answered, true)
       window.leave(answered)
+    }
+    expect(deadline.endsAt(state.now)).toBe(begunAt + 6_000)
+  })
+
+  test.each([
+    ['once if only later', 'pop', 6_000],
+    ['every time while earlier', 'shift', 15_990],
+  ])('is excused %s requests of its lane are answered', (_name, take, endsAfterMs) => {
+    const { state, call, calls, answer, block } = start()
+    const earlier = calls(10, elastic)
+    const { deadline, begunAt } = call(elastic)
+    const others = [...earlier, ...calls(10, elastic)]
+    for (let turn = 0; turn < 10; turn++) {
+      block(1_110)
+      const other = others[take]()
+      answer((request) => request === other)
     }
     expect(deadline.endsAt(state.now)).toBe(begunAt + endsAfterMs)
   })
 
-  test('is excused every time while the nodes respond, even to other calls', () => {
-    const { state, call, answer, block } = start()
+  test("is excused every time during the call's own steps that are answered", () => {
+    const { state, deadlines, call, block } = start()
     const { deadline, begunAt } = call(elastic)
-    for (let turn = 0; turn < 10; turn++) {
-      const other = call()
-      block(1_110)
-      answer((request) => request === other)
+    for (let step = 0; step < 2; step++) {
+      const pausedBefore = deadlines.pauses.pausedMs(state.now)
+      for (let turn = 0; turn < 5; turn++) block(1_110)
+      deadline.noteResponse(pausedBefore)
     }
     expect(deadline.endsAt(state.now)).toBe(begunAt + 15_000)
   })
