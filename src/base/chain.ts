@@ -8,7 +8,7 @@ export interface Link<T> {
 export class Chain<T extends Link<T>> {
   first: T | undefined
   size = 0
-  private last: T | undefined
+  last: T | undefined
 
   push(item: T): void {
     item.previous = this.last

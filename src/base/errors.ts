@@ -240,6 +240,14 @@ export function withRemedy(error: RingspunError, remedy: string): RingspunError 
   return Object.assign(error, { remedy })
 }
 
+/** Returns the error for a call that has already had an effect. A refusal keeps its code, but is none. */
+export function afterEffect(error: unknown): unknown {
+  if (!(error instanceof RingspunError) || error.outcome !== 'refused') return error
+  const { code, message, details, cause, remedy, stack } = error
+  const copy = new RingspunError(code, message.replace(' (no effect)', ''), details, cause)
+  return Object.assign(copy, { outcome: 'indeterminate', remedy, stack })
+}
+
 export function packageChanged(): RingspunError {
   return new RingspunError(
     'package-changed',

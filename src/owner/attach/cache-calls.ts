@@ -11,12 +11,12 @@ import { limits } from '../../base/limits.js'
 import { getOrInsert } from '../../base/maps.js'
 import type { KeyInput } from '../../client/api/api.js'
 import { plainFailure } from '../../client/attach/failures.js'
-import { ChangeDeadline } from '../../client/cache/changes/change-deadline.js'
 import { type ChangeQueue, changeQueueOf } from '../../client/cache/changes/change-queue.js'
 import { removeKey, renumbered, setKey } from '../../client/cache/changes/key-changes.js'
 import { type CacheContext, stateOf } from '../../client/cache/loading/context.js'
 import { CacheEntry, headBytes, missingEntry } from '../../client/cache/store/entry.js'
 import type { ClusterCore } from '../../client/cluster/core.js'
+import { CallDeadline } from '../../client/requests/window/deadline.js'
 import {
   type CacheCall,
   type CallResult,
@@ -121,7 +121,8 @@ export class CacheCallRunner {
     const isBusy =
       (needsRequest && this.requests >= limits.relayedRequestsMax) || this.bytes >= limits.relayedBytesMax
     if (isBusy && !this.queue.has(name, call.text)) return declined
-    const deadline = new ChangeDeadline({ timeoutMs, isTimeoutElastic: isElastic }, endsAt - timeoutMs)
+    const { deadlines } = this.core.current.requests
+    const deadline = new CallDeadline(deadlines, timeoutMs, isElastic ? 'elastic' : 'pausable').setEnd(endsAt)
     const apply = () =>
       entry ? setKey(scoped, stored, entry, deadline) : removeKey(scoped, stored, deadline, call.isRare)
     const applied = this.queue.run(name, call.text, { isDelete: entry === undefined, deadline, apply })
@@ -159,8 +160,8 @@ function found(entry: CacheEntry | undefined, lease: Lease | undefined): CallRes
   return { type: 'found', entry: bytes, lease }
 }
 
-function resultOf(existed: boolean | undefined, { hasGivenUp }: ChangeDeadline): CallResult {
-  if (hasGivenUp) return { type: existed === true ? 'yes' : 'no', hasGivenUp }
+function resultOf(existed: boolean | undefined, { outcome }: CallDeadline): CallResult {
+  if (outcome === 'failed') return { type: existed === true ? 'yes' : 'no', hasGivenUp: true }
   return existed === true ? yes : no
 }
 

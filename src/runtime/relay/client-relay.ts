@@ -233,10 +233,11 @@ export class ClientRelay {
     return this.options.start.isPortable
   }
 
-  /** Returns a number that changes as the holder answers the requests that were sent before this call. */
-  progress(): () => number {
+  /** Returns a number that changes as the holder answers the requests so far, and undefined afterwards. */
+  progress(): () => number | undefined {
     const { lastAsk } = this
-    return () => Math.min(lastAsk, this.lastAnswered) + (this.calls?.replies ?? 0)
+    const calls = this.calls?.progress()
+    return () => calls?.() ?? (this.lastAnswered < lastAsk ? this.lastAnswered : undefined)
   }
 
   /** Returns the recent memory usage of a bucket that has its own `memory` budget. */

@@ -38,6 +38,13 @@ interface OpenCall extends Link<Unsent> {
   readonly resolve: (result: CallResult) => void
 }
 
+/** It keeps no entry, because the holder may hang long after the call has failed. */
+interface SentCall {
+  readonly resolve: OpenCall['resolve']
+  /** The lease that the holder releases if the call succeeds. */
+  readonly released: Lease | undefined
+}
+
 type Unsent = OpenCall | UnsentMessage
 
 /** The client's side. */
@@ -49,7 +56,7 @@ export class RelayedCalls {
   private readonly passing = new Chain<Unsent>()
   private readonly unsentChanges = new Map<CacheCall, OpenCall>()
   private unsentMessages = 0
-  private readonly sent = new Map<number, OpenCall>()
+  private readonly sent = new Map<number, SentCall>()
   private lastSent = 0
   private batches = 0
   private isHeld = false
@@ -85,6 +92,13 @@ export class RelayedCalls {
     if (open === undefined) return
     this.unsentChanges.delete(call)
     this.unsent.remove(open)
+  }
+
+  /** Returns a number that changes as the calls so far move up, and undefined once they have been sent. */
+  progress(): () => number | undefined {
+    const { unsent } = this
+    const { last } = unsent
+    return () => (last && (last.previous !== undefined || last === unsent.first) ? this.replies : undefined)
   }
 
   /** Sends a message after all earlier changes. */
@@ -129,8 +143,10 @@ export class RelayedCalls {
       if (next === undefined || 'message' in next) break
       backlog.remove(next)
       if (next.call.type === 'change') this.unsentChanges.delete(next.call)
-      this.sent.set(++this.lastSent, next)
-      writeCall(batch, next.call)
+      const { call, resolve } = next
+      const released = call.type === 'store' && call.releases ? call.lease : undefined
+      this.sent.set(++this.lastSent, { resolve, released })
+      writeCall(batch, call)
     }
   }
 
@@ -144,16 +160,16 @@ export class RelayedCalls {
       const open = this.sent.get(number)
       if (open === undefined) continue
       this.sent.delete(number)
-      this.noteLease(open.call, result)
+      this.noteLease(open, result)
       open.resolve(result)
     }
     this.flush()
   }
 
   /** Records a lease synchronously, because the next message may report that it has ended. */
-  private noteLease(call: CacheCall, result: CallResult): void {
+  private noteLease({ released }: SentCall, result: CallResult): void {
     if (result.type === 'found' && result.lease !== undefined) this.leases.taken(result.lease)
-    if (result.type === 'yes' && call.type === 'store' && call.releases) this.leases.released(call.lease)
+    if (result.type === 'yes' && released !== undefined) this.leases.released(released)
   }
 
   /** Declines the calls that have not been sent, and all later ones, because the holder is shutting down. */

@@ -1,12 +1,12 @@
 // Tests the order of one thread's changes of a key, and the deadline that the steps of a change share.
 
+import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { ChangeDeadline } from '../../../dist/client/cache/changes/change-deadline.js'
 import { ChangeQueue } from '../../../dist/client/cache/changes/change-queue.js'
+import { waitFor } from '../../../dist/client/cache/changes/change-waits.js'
 import { now } from '../../../dist/runtime/threads/clock.js'
+import { elastic, fixed } from './deadlines.js'
 
-const fixed = (timeoutMs = 60_000) => new ChangeDeadline({ timeoutMs, isTimeoutElastic: false })
-const elastic = (timeoutMs: number) => new ChangeDeadline({ timeoutMs, isTimeoutElastic: true })
 const never = new Promise<never>(() => {})
 const block = (ms: number) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
 
@@ -31,47 +31,63 @@ function open() {
   return { queue, applied, call, next }
 }
 
-test('of the changes that wait, only the last delete and the last set are applied, in call order', async () => {
+test('changes that repeat each other are combined, and the rest are applied in call order', async () => {
   const { applied, call, next } = open()
   const names = ['set 1', 'set 2', 'delete 3', 'delete 4', 'set 5', 'set 6']
   const calls = names.map((name) => call(name))
   void call('set other', 'other key')
   expect(applied).toEqual(['set 1', 'set other'])
-  for (let step = 0; step < 4; step++) (await next()).resolve(true)
+  for (let step = 0; step < 5; step++) (await next()).resolve(true)
   const results = await Promise.all(calls)
-  expect(applied.slice(2)).toEqual(['delete 4', 'set 6'])
+  expect(applied.slice(2)).toEqual(['set 2', 'delete 4', 'set 6'])
   expect([results[2], results[3]]).toEqual([true, false])
 })
 
-test('a delete supersedes no set, which a tier without delete must still receive', async () => {
-  const { applied, call, next } = open()
-  const calls = ['set 1', 'delete 2', 'set 3', 'delete 4'].map((name) => call(name))
-  for (let step = 0; step < 3; step++) (await next()).resolve(false)
-  const results = await Promise.all(calls)
-  expect([applied, results[1], results[3]]).toEqual([['set 1', 'set 3', 'delete 4'], true, true])
+test.each([
+  ['succeed', true],
+  ['fail', false],
+])('combining alters no result of any sequence of up to 9 changes whose sets %s', async (_name, isStored) => {
+  const run = async (kinds: string[], isCombined: boolean) => {
+    const queue = new ChangeQueue()
+    let value: number | undefined = -1
+    let writes = 0
+    const results = []
+    for (const [at, kind] of kinds.entries()) {
+      const apply = async () => {
+        writes++
+        const existed = value !== undefined
+        value = kind === 's' && isStored ? at : undefined
+        if (kind === 's' && !isStored) throw new Error('down')
+        return kind === 'd' ? existed : undefined
+      }
+      const result = queue.run('cache', 'key', { isDelete: kind === 'd', deadline: fixed(), apply })
+      results.push(result.catch(() => 'failed'))
+      if (!isCombined) await results.at(-1)
+    }
+    const all = await Promise.all(results)
+    if (isCombined) expect(writes).toBeLessThanOrEqual(5)
+    return [all, value]
+  }
+  for (let bits = 2; bits < 1_024; bits++) {
+    const kinds = Array.from(bits.toString(2).slice(1), (bit) => (bit === '1' ? 's' : 'd'))
+    expect(await run(kinds, true), kinds.join('')).toEqual(await run(kinds, false))
+  }
 })
 
 test.each([
-  { previous: 'has failed late', isMoving: false, waitedMs: 4_000, isElastic: false },
-  { previous: 'has failed at once', isMoving: false, waitedMs: 0, isElastic: true },
-  { previous: 'has succeeded late', isMoving: true, waitedMs: 4_000, isElastic: true },
-])('after a change that $previous, the holder may move the deadline: $isElastic', async (row) => {
-  const deadline = new ChangeDeadline({ timeoutMs: 5_000, isTimeoutElastic: true }, now() - row.waitedMs)
-  deadline.follow(elastic(5_000), row.isMoving)
-  await deadline.wait(Promise.resolve(), 'the holder process', { progress: () => 0 })
-  expect(deadline.isElastic).toBe(row.isElastic)
-})
-
-test('a change that has waited behind a long but successful one gets its whole timeout', async () => {
+  ['succeeds', true],
+  ['fails', false],
+  ['ends without its node', false],
+])('when a change %s, the deadline of the next one moves: %s', async (how, moves) => {
   const { call, next } = open()
-  const [first, second] = [elastic(50), elastic(50)]
-  const calls = [call('set 1', 'key', first), call('set 2', 'key', second)]
-  await first.request(async () => block(400))
-  ;(await next()).resolve()
+  const [first, second] = [elastic(5_000), elastic(5_000)]
+  const calls = Promise.allSettled([call('set 1', 'key', first), call('set 2', 'key', second)])
+  if (how === 'ends without its node') first.end(false)
+  ;(await next())[how === 'fails' ? 'reject' : 'resolve']()
   const running = await next()
-  expect(await second.request(async (timeout) => timeout)).toBeUndefined()
+  expect(second.forStep().endsAt(now()) > second.earliestEnd).toBe(moves)
   running.resolve()
-  await Promise.all(calls)
+  await calls
 })
 
 test('a delete is applied although its thread keeps calling set and delete in turn', async () => {
@@ -138,31 +154,52 @@ test('an invalidation is remembered until the changes of all keys have ended', a
   expect(remembered).toEqual([true, true, false])
 })
 
-test('a request gets what the earlier steps have left of the timeout', async () => {
-  const timeoutOf = (deadline: ChangeDeadline) => deadline.request(async (timeout) => timeout)
-  const [lateFixed, lateElastic] = [fixed(60_000), elastic(60_000)]
-  lateElastic.follow(fixed(), false)
-  block(300)
-  expect(await timeoutOf(lateFixed)).toBeLessThanOrEqual(59_700)
-  expect(await timeoutOf(lateElastic)).toBeLessThanOrEqual(59_700)
-  expect(await lateElastic.request(async (timeout) => timeout, true)).toBeLessThanOrEqual(59_700)
-  lateElastic.noteProgress()
-  expect(await timeoutOf(lateElastic)).toBeUndefined()
+test('only the time in a tier is left out, for a change and for those behind it', async () => {
+  const queue = new ChangeQueue()
+  const deadlines = [fixed(), fixed()]
+  const before = deadlines.map(({ earliestEnd }) => earliestEnd)
+  let [tierMs, otherMs] = [0, 0]
+  const apply = async (turn) => {
+    const calledAt = now()
+    await sleep(30)
+    otherMs = now() - calledAt
+    await turn.inTier(sleep(30), () => never)
+    tierMs = now() - calledAt - otherMs
+  }
+  await Promise.all([
+    queue.run('cache', 'key', { isDelete: false, deadline: deadlines[0], apply }),
+    queue.run('cache', 'key', { isDelete: true, deadline: deadlines[1], apply: async () => true }),
+  ])
+  for (const [at, { earliestEnd }] of deadlines.entries()) {
+    expect(earliestEnd - before[at]).toBeGreaterThan(25)
+    expect(earliestEnd - before[at]).toBeLessThanOrEqual(tierMs)
+  }
 })
 
 test('a pause of the thread is excused, and with the default timeout so is a queue that moves', async () => {
-  const afterPause = (deadline: ChangeDeadline) => {
-    const waited = deadline.wait(new Promise((resolve) => setTimeout(resolve, 1_401, 'done')), 'the store')
-    return waited.catch(({ code }) => code)
-  }
-  const paused = [afterPause(fixed(1_100)), afterPause(elastic(1_100))]
+  const paused = [fixed(1_100), elastic(1_100)].map((deadline) =>
+    waitFor(
+      deadline,
+      sleep(0).then(() => sleep(220, 'done')),
+      'the store',
+    ),
+  )
   block(1_400)
   expect(await Promise.all(paused)).toEqual(['done', 'done'])
 
   let steps = 0
   const progress = () => Math.min(8, ++steps)
-  await expect(fixed(1).wait(never, 'the holder', { progress })).rejects.toThrow('the holder did not respond')
+  await expect(waitFor(fixed(1), never, 'the holder', { progress })).rejects.toThrow('the holder did not')
   expect(steps).toBeLessThan(8)
-  await expect(elastic(5).wait(never, 'the holder', { progress })).rejects.toMatchObject({ code: 'deadline' })
+  await expect(waitFor(elastic(5), never, 'the holder', { progress })).rejects.toThrow('the holder did not')
   expect(steps).toBeGreaterThan(8)
+})
+
+test("a holder that responds keeps a change waiting, but does not move the change's own deadline", async () => {
+  const deadline = elastic(5)
+  let replies = 0
+  const waited = waitFor(deadline, never, 'the holder', { replies: () => Math.min(8, ++replies) })
+  await expect(waited).rejects.toMatchObject({ code: 'deadline' })
+  expect(replies).toBeGreaterThan(8)
+  expect(deadline.endsAt(deadline.begunAt)).toBeLessThan(now())
 })

@@ -2,13 +2,14 @@
 
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { limits } from '../../../dist/base/limits.js'
-import { ChangeDeadline } from '../../../dist/client/cache/changes/change-deadline.js'
 import { probesOf } from '../../../dist/client/cache/thread/probes.js'
+import { Line } from '../../../dist/client/requests/window/line.js'
 import { CacheCallRunner } from '../../../dist/owner/attach/cache-calls.js'
 import { Transport } from '../../../dist/runtime/threads/transport.js'
 import { attachRelayed } from '../../runtime/relay/attach-relayed.js'
 import { folderOfFile } from '../../support/end-of-file.js'
 import { openSmall } from '../helpers.js'
+import { fixed } from './deadlines.js'
 
 const keysOf = (count: number) => Array.from({ length: count }, (_, at) => `key ${at}`)
 
@@ -152,7 +153,7 @@ test('a set that waits in the holder does not outlive a later clear of its names
 test('a change that the holder receives after its deadline has no effect, and a failed one is not sent', async () => {
   const { cluster, port, cache } = await open()
   const { changes } = cache.context
-  vi.spyOn(changes, 'deadline').mockReturnValue(new ChangeDeadline({ timeoutMs: 1, isTimeoutElastic: false }))
+  vi.spyOn(changes, 'deadline').mockReturnValue(fixed(1))
   const held: unknown[] = []
   const post = vi
     .mocked(port.postMessage)
@@ -173,12 +174,16 @@ test('a change that the holder receives after its deadline has no effect, and a 
 test('a delete that the holder ends without its node gives the next change no new timeout', async () => {
   const { cache } = await open({}, { timeout: undefined })
   onTestFinished(() => vi.restoreAllMocks())
-  const follow = vi.spyOn(ChangeDeadline.prototype, 'follow')
+  const advance = vi.spyOn(Line.prototype, 'advance')
   const remove = vi.spyOn(Object.getPrototypeOf(cache.context.changes), 'remove')
   for (const hasGivenUp of [false, true]) {
-    remove.mockImplementationOnce(async (_key, deadline) => Object.assign(deadline, { hasGivenUp }) && true)
-    expect(await Promise.all([cache.delete('a'), cache.set('a', 1)])).toEqual([true, undefined])
-    expect(follow).toHaveBeenLastCalledWith(expect.anything(), !hasGivenUp)
+    advance.mockClear()
+    remove.mockImplementationOnce(async (_key, deadline) => {
+      if (hasGivenUp) deadline.end(false)
+      return true
+    })
+    expect(await cache.delete('a')).toBe(true)
+    expect(advance.mock.calls.length > 0).toBe(!hasGivenUp)
   }
 })
 

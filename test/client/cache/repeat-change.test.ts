@@ -2,10 +2,10 @@
 
 import { describe, expect, test } from 'vitest'
 import { RingspunError } from '../../../dist/base/errors.js'
-import { ChangeDeadline } from '../../../dist/client/cache/changes/change-deadline.js'
 import { removeKey, setKey } from '../../../dist/client/cache/changes/key-changes.js'
 import { HolderCalls } from '../../../dist/client/cache/store/holder-calls.js'
 import { RelayedCalls } from '../../../dist/runtime/relay/relayed-calls.js'
+import { fixed } from './deadlines.js'
 
 const stored = { key: 'k', text: 'k' }
 const entry = { bytes: Buffer.alloc(1) }
@@ -19,7 +19,7 @@ function connect(failure: RingspunError) {
     },
   }
   const holder = new HolderCalls(calls, tables, 'pages', { bucket: {}, warnIfTooLarge() {} })
-  const deadline = new ChangeDeadline({ timeoutMs: 60_000, isTimeoutElastic: false })
+  const deadline = fixed()
   return { calls, deadline, context: { tables, entries: { holder }, scopeSlots: [] } }
 }
 

@@ -27,6 +27,14 @@ const pinned = [
   90_919, 998_666_125,
   // A socket client's `set` was reported as refused, although the previous holder had applied it.
   411_816,
+  // A socket client kept the values of failed changes that it had sent to a hung holder.
+  1_000_201,
+  // Updates that wrote nothing prolonged the timeout of calls for other keys.
+  111_677,
+  // The updates that queued up for one key were not shed.
+  2_000_031,
+  // Probes, and a holder that resumed, gave a socket client's change a second timeout beside hung nodes.
+  430_538, 431_078, 471_125,
 ]
 
 describe.runIf(process.platform === 'linux')('the simulation of processes', () => {

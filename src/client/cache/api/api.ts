@@ -350,7 +350,7 @@ export interface Tier<T> {
   get(key: string, signal: AbortSignal): Promise<TierEntry<T> | undefined>
   /** Stores a value that was loaded or set on this host. */
   set?(key: string, value: T, options: TierSetOptions): Promise<void>
-  /** Removes one entry. */
+  /** Removes one entry. It is also called after a slow `set` that a later change has passed. */
   delete?(key: string): Promise<void>
   /**
    * Invalidates all entries with any of these tags, or all entries if `tags` is undefined. The cache's

@@ -1,114 +1,143 @@
 // Keeps one thread's changes of a cache's key in call order. A change that cannot end at once occupies its
-// key, and later ones wait. Of those, only the last `set` and the last `delete` are applied. The others share
-// their outcome, so a hot key does not cost a round trip per call.
+// key, and later ones wait. Those that repeat each other are combined, so a hot key does not cost a round
+// trip per call.
 //
 // Invariant: a key has at most one change in progress. Leases, tiers, retries and a change of holder
-// therefore cannot reorder its changes. Only a slow call of a tier is passed, because it may be waiting for a
-// later change.
+// therefore cannot reorder its changes. Only a slow call of a tier is passed (tier/tier-order.ts).
 
 import { AsyncResource } from 'node:async_hooks'
 import { getOrInsert } from '../../../base/maps.js'
-import type { Millis } from '../../../base/units.js'
-import { within } from '../../../runtime/threads/within.js'
+import { now } from '../../../runtime/threads/clock.js'
 import type { ClusterCore } from '../../cluster/core.js'
+import type { CallDeadline } from '../../requests/window/deadline.js'
+import { Line } from '../../requests/window/line.js'
 import type { WriteQueues } from '../../requests/write-queue.js'
-import { type ChangeDeadline, fenceMsMax } from './change-deadline.js'
+import { fenceMsMax, waitFor } from './change-waits.js'
 
 /** A delete gives whether its key existed. */
 export type Applied = boolean | undefined | Promise<boolean | undefined>
 
-/** How long a call of a tier holds up the changes and invalidations that follow it. */
-export const tierTurnMsMax: Millis = 1_000
-
-/** The turn of a change in a cache with a tier. */
-export interface TierTurn {
-  /** Set by the change while it waits for the tier. */
-  isInTier: boolean
-  /** Set by the queue to the change that has passed this one. It never rejects. */
-  passedBy?: Promise<unknown>
-}
-
 export interface KeyChange {
   readonly isDelete: boolean
-  readonly deadline: ChangeDeadline
-  readonly turn?: TierTurn | undefined
-  apply(): Applied
+  readonly deadline: CallDeadline
+  apply(turn: KeyTurn): Applied
+  /** Called when the change has ended, or a later one has taken its place. */
+  readonly onDone?: (() => void) | undefined
 }
 
 interface Caller {
-  readonly deadline: ChangeDeadline
-  /** Whether the call before this one was a `set`. */
-  readonly followsSet: boolean
+  readonly deadline: CallDeadline
+  /** True for a delete that directly follows another one, and so finds nothing. */
+  readonly isRepeat: boolean
   readonly outcome: Promise<boolean | undefined>
   readonly resolve: (existed: boolean | undefined) => void
   readonly reject: (error: unknown) => void
   isTimed?: boolean
 }
 
-/** A change that waits, with the calls that it has superseded. Its own call is the last. */
+type Settlers = Pick<Caller, 'resolve' | 'reject'>
+
+/** A change that waits, with the calls whose place it has taken. Its own call is the last. */
 interface Step {
-  readonly change: KeyChange
+  change: KeyChange
   readonly callers: Caller[]
   /** A tier runs in the asynchronous context of the call. */
-  readonly context: AsyncResource
+  context: AsyncResource
 }
 
 /** The changes of a key that is occupied. */
-interface Line {
-  /** At most a `set` and a `delete`, in call order. Both are kept, because a tier may support only one. */
-  readonly steps: Step[]
-  endsWithSet: boolean
+class ChangeLine extends Line {
+  /** They alternate between the two kinds, because a tier may support only one. There are at most four. */
+  readonly steps: Step[] = []
+  turn: KeyTurn | undefined
+
+  get deadlines(): CallDeadline[] {
+    return this.steps.flatMap(({ callers }) => callers.map(({ deadline }) => deadline))
+  }
 }
+
+/** The time during which a change is in progress. */
+export class KeyTurn {
+  /** True if the key's next change has started, although this one is still waiting for the tier. */
+  isPassed = false
+  line: ChangeLine | undefined
+  /** Set while the change waits for the tier. It resolves when the next change may start. */
+  passable: (() => Promise<void>) | undefined
+  onPassed: (() => void) | undefined
+
+  constructor(readonly deadlines: readonly CallDeadline[]) {}
+
+  /** Waits for a call of the tier. That time counts neither for this change nor for those behind it. */
+  async inTier(call: Promise<void>, passable: () => Promise<void>): Promise<void> {
+    const all = () => this.deadlines.concat(this.line?.deadlines ?? [])
+    for (const deadline of all()) deadline.suspend(now())
+    this.passable = passable
+    if (this.line?.steps.length) this.passWhenSlow()
+    try {
+      await call
+    } finally {
+      this.passable = undefined
+      for (const deadline of all()) deadline.resume(now())
+    }
+  }
+
+  passWhenSlow(): void {
+    const { passable } = this
+    void passable?.().then(() => this.passable === passable && this.onPassed?.())
+  }
+}
+
+/** How the previous change of a key has ended. A `set` that has been passed is only in the tier so far. */
+type Ending = 'applied' | 'failed' | 'in-tier'
 
 export class ChangeQueue {
   /** Counts the invalidations that this thread has called while a change was in progress. */
   invalidations = 0
-  /** The steps that wait behind each change in progress, by cache and key. */
-  private readonly waiting = new Map<string, Line>()
+  /** The line of each change in progress, by cache and key. */
+  private readonly lines = new Map<string, ChangeLine>()
   /** The count of `invalidations` at which each slot was last raised. */
   private readonly raisedAt = new Map<number, number>()
 
   /** Applies the change when its turn comes. `text` is the stored key. */
   run(cache: string, text: string, change: KeyChange): Applied {
-    const line = this.waiting.size === 0 ? undefined : this.waiting.get(`${cache}\0${text}`)
+    const line = this.lines.size === 0 ? undefined : this.lines.get(`${cache}\0${text}`)
     if (line !== undefined) return enqueue(line, change)
-    const applied = change.apply()
-    if (applied instanceof Promise) void this.occupy(`${cache}\0${text}`, change, applied)
+    const turn = new KeyTurn([change.deadline])
+    const applied = change.apply(turn)
+    if (applied instanceof Promise) void this.occupy(`${cache}\0${text}`, change, turn, applied)
     return applied
   }
 
   /** Whether a change of the key is in progress. */
   has(cache: string, text: string): boolean {
-    return this.waiting.has(`${cache}\0${text}`)
+    return this.lines.has(`${cache}\0${text}`)
   }
 
-  /** The steps that are waiting form a round, which later calls cannot join, or one kind could starve. */
-  private async occupy(key: string, first: KeyChange, applied: Promise<unknown>): Promise<void> {
-    const steps: Step[] = []
-    let round: Step[] = []
-    this.waiting.set(key, { steps, endsWithSet: !first.isDelete })
-    const hasNext = () => round.length + steps.length > 0
-    for (let [change, ended] = [first, applied.then(yes, no)]; ; ) {
-      const { turn, deadline } = change
-      const isSuccess = await (turn === undefined ? ended : untilPassable(turn, ended, hasNext))
-      if (!hasNext()) break
-      const isMoving = isSuccess === true && !deadline.hasGivenUp
-      if (round.length === 0) round = steps.splice(0)
-      for (const step of round) advance(step, deadline, isMoving)
-      const step = round.shift() as Step
-      ended = start(step).then(yes, no)
-      if (turn !== undefined && isSuccess === undefined) turn.passedBy = ended
-      change = step.change
+  private async occupy(
+    key: string,
+    first: KeyChange,
+    turn: KeyTurn,
+    applied: Promise<unknown>,
+  ): Promise<void> {
+    const line = new ChangeLine()
+    this.lines.set(key, line)
+    first.deadline.line = line
+    let ending = await hold(line, first, turn, applied)
+    while (line.steps.length > 0) {
+      for (const step of line.steps) timeCombined(step)
+      const step = line.steps.shift() as Step
+      const next = new KeyTurn(step.callers.map(({ deadline }) => deadline))
+      ending = await hold(line, step.change, next, start(step, next, ending))
     }
-    this.waiting.delete(key)
-    if (this.waiting.size === 0 && this.raisedAt.size > 0) this.raisedAt.clear()
+    this.lines.delete(key)
+    if (this.lines.size === 0 && this.raisedAt.size > 0) this.raisedAt.clear()
   }
 
   /**
    * Call this when this thread invalidates the slots, which a `set` that it called earlier must not outlive.
    */
   noteInvalidation(slots: readonly number[]): void {
-    if (this.waiting.size === 0) return
+    if (this.lines.size === 0) return
     this.invalidations++
     for (const slot of slots) this.raisedAt.set(slot, this.invalidations)
   }
@@ -126,61 +155,81 @@ export function changeQueueOf({ current }: ClusterCore): ChangeQueue {
   return getOrInsert(queues, current.requests.writes, () => new ChangeQueue())
 }
 
-const yes = () => true
-const no = () => false
-
-/** Resolves like `ended`, or to undefined if a step may pass the change. */
-async function untilPassable(
-  turn: TierTurn,
-  ended: Promise<boolean>,
-  hasNext: () => boolean,
-): Promise<boolean | undefined> {
-  for (;;) {
-    const isSuccess = await within(ended, { ms: tierTurnMsMax })
-    if (isSuccess !== undefined || (turn.isInTier && hasNext())) return isSuccess
-  }
-}
-
-function enqueue(line: Line, change: KeyChange): Promise<boolean | undefined> {
-  const { steps, endsWithSet: followsSet } = line
-  const at = steps.findIndex((step) => step.change.isDelete === change.isDelete)
-  const callers = at < 0 ? [] : (steps.splice(at, 1)[0] as Step).callers
-  line.endsWithSet = !change.isDelete
-  steps.push({ change, callers, context: new AsyncResource('ringspun:cache-change') })
-  let settlers: Pick<Caller, 'resolve' | 'reject'> | undefined
-  const outcome = new Promise<boolean | undefined>((resolve, reject) => {
-    settlers = { resolve, reject }
+/** Resolves when the key's next change may start. */
+function hold(
+  line: ChangeLine,
+  change: KeyChange,
+  turn: KeyTurn,
+  applied: Promise<unknown>,
+): Promise<Ending> {
+  line.turn = turn
+  turn.line = line
+  return new Promise((resolve) => {
+    turn.onPassed = () => {
+      turn.isPassed = true
+      turn.line = undefined
+      for (const deadline of turn.deadlines) deadline.leaveLine(false)
+      for (const deadline of line.deadlines) deadline.resume(now())
+      resolve(change.isDelete ? 'applied' : 'in-tier')
+    }
+    const end = (ending: Ending) => {
+      change.deadline.end(ending === 'applied')
+      change.onDone?.()
+      resolve(ending)
+    }
+    applied.then(
+      () => end('applied'),
+      () => end('failed'),
+    )
   })
-  callers.push({
-    deadline: change.deadline,
-    followsSet,
-    outcome,
-    ...(settlers as NonNullable<typeof settlers>),
-  })
-  return outcome
 }
 
 /**
- * Updates the deadlines of a step's calls when a change before it has ended. A superseded call has an earlier
- * deadline than the change that is applied, and so needs its own timer, unless an elastic one has just moved.
+ * A change takes the place of a previous one of its kind. A `set` and a `delete` together take that of a
+ * previous such pair, whose `delete` has the same result.
  */
-function advance({ change, callers }: Step, previous: ChangeDeadline, isMoving: boolean): void {
+function enqueue(line: ChangeLine, change: KeyChange): Promise<boolean | undefined> {
+  const { steps, turn } = line
+  const { deadline, isDelete } = change
+  const context = new AsyncResource('ringspun:cache-change')
+  const isRepeat = steps.at(-1)?.change.isDelete === isDelete
+  let settlers: Settlers | undefined
+  const outcome = new Promise<boolean | undefined>((resolve, reject) => {
+    settlers = { resolve, reject }
+  })
+  deadline.line = line
+  if (turn?.passable !== undefined && !turn.isPassed) deadline.suspend(now())
+  if (steps.length === 0) turn?.passWhenSlow()
+  steps.push({ change, context, callers: [{ deadline, isRepeat, outcome, ...(settlers as Settlers) }] })
+  const count = isRepeat ? 1 : isDelete && steps.length >= 4 ? 2 : 0
+  for (const [at, later] of steps.splice(steps.length - count).entries()) {
+    const earlier = steps.at(at - count) as Step
+    earlier.change.onDone?.()
+    earlier.change = later.change
+    earlier.context = later.context
+    for (const caller of later.callers) earlier.callers.push(caller)
+  }
+  return outcome
+}
+
+/** A call whose place a later one has taken has an earlier deadline than that one, and must still keep it. */
+function timeCombined({ change, callers }: Step): void {
   for (const caller of callers) {
-    const { deadline } = caller
-    if (change.turn !== undefined) deadline.restart()
-    else {
-      deadline.follow(previous, isMoving)
-      if (deadline === change.deadline || caller.isTimed || (isMoving && deadline.isElastic)) continue
-      caller.isTimed = true
-      deadline.wait(caller.outcome, 'the store', { extraMs: fenceMsMax }).catch(caller.reject)
-    }
+    const { deadline, outcome, reject } = caller
+    if (deadline === change.deadline || caller.isTimed) continue
+    caller.isTimed = true
+    waitFor(deadline, outcome, 'the store', { extraMs: fenceMsMax }).catch(reject)
   }
 }
 
-function start({ change, callers, context }: Step): Promise<unknown> {
-  const applied = context.runInAsyncScope(async () => change.apply())
-  // If deletes share one write, each follows a change of this thread, which tells whether the key existed.
-  for (const { followsSet, resolve, reject } of callers)
-    applied.then((existed) => resolve(callers.length === 1 ? existed : followsSet), reject)
+function start({ change, callers, context }: Step, turn: KeyTurn, previous: Ending): Promise<unknown> {
+  const applied = context.runInAsyncScope(async () => change.apply(turn))
+  for (const [at, { isRepeat, resolve, reject }] of callers.entries()) {
+    // If the sets between several deletes have failed, only the first delete can have found a value.
+    const findsNothing = isRepeat || (at > 0 && previous === 'failed')
+    const resultOf = (existed: boolean | undefined) =>
+      change.isDelete ? !findsNothing && (existed === true || previous === 'in-tier') : undefined
+    applied.then((existed) => resolve(resultOf(existed)), reject)
+  }
   return applied
 }

@@ -7,7 +7,7 @@
 // too.
 
 import { isTemporary, RingspunError } from '../../../base/errors.js'
-import { retry } from '../../../base/retry.js'
+import { retry, timeLeft } from '../../../base/retry.js'
 import type { Millis } from '../../../base/units.js'
 import type { FrontWrite } from '../../../runtime/front/client.js'
 import { now, threadClock } from '../../../runtime/threads/clock.js'
@@ -15,12 +15,14 @@ import { within } from '../../../runtime/threads/within.js'
 import type { KeyInput, PutOptions } from '../../api/api.js'
 import type { ClusterCore } from '../../cluster/core.js'
 import { isShed } from '../../requests/refusals.js'
+import { CallDeadline, stepOf } from '../../requests/window/deadline.js'
 import { atPrimary, type Entries, expiryOf, rethrowUnlessStoreFailure } from '../store/entries.js'
 import { type CacheEntry, missingEntry } from '../store/entry.js'
 import { type RoomWait, unlessStuck, whenRoom } from '../store/front-waits.js'
+import type { PersistedInvalidations } from '../store/persisted-invalidations.js'
 import type { WritePath } from '../store/write-path.js'
 import type { CacheCounts } from '../thread/cache-counts.js'
-import { ChangeDeadline, fenceMsMax } from './change-deadline.js'
+import { fenceMsMax, lateError, waitFor } from './change-waits.js'
 
 const retryMs: Millis = 20
 /**
@@ -33,7 +35,7 @@ export const clearWaitMsMax: Millis = dropMsMax + 500
 interface SlowChange {
   readonly path: WritePath
   readonly key: KeyInput
-  readonly deadline: ChangeDeadline
+  readonly deadline: CallDeadline
   toFront(): FrontWrite
   send(options: PutOptions): Promise<unknown>
   /** True while a message of this change may still be stored. */
@@ -50,15 +52,16 @@ export class EntryChanges {
   ) {}
 
   /** Starts the deadline of a change. */
-  deadline(): ChangeDeadline {
-    return new ChangeDeadline(this.core.current)
+  deadline(): CallDeadline {
+    const { requests, timeoutMs, isTimeoutElastic } = this.core.current
+    return new CallDeadline(requests.deadlines, timeoutMs, isTimeoutElastic ? 'elastic' : 'pausable')
   }
 
   /**
    * Stores a value that the application has set. If the store fails, this fails too, and the key is left
    * without a value. After it succeeds, a crash cannot bring back the replaced value.
    */
-  set(key: KeyInput, entry: CacheEntry, deadline: ChangeDeadline): Promise<undefined> | undefined {
+  set(key: KeyInput, entry: CacheEntry, deadline: CallDeadline): Promise<undefined> | undefined {
     const result = this.entries.valuePath.toFront(key, entry.bytes, expiryOf(entry))
     return result === 'stored' ? undefined : this.setSlowly(key, entry, deadline, result)
   }
@@ -66,7 +69,7 @@ export class EntryChanges {
   private async setSlowly(
     key: KeyInput,
     entry: CacheEntry,
-    deadline: ChangeDeadline,
+    deadline: CallDeadline,
     result: FrontWrite,
   ): Promise<undefined> {
     const { entries } = this
@@ -89,7 +92,7 @@ export class EntryChanges {
   }
 
   /** Removes an entry, and returns whether there was one. A crash cannot bring it back. */
-  remove(key: KeyInput, deadline: ChangeDeadline): boolean | Promise<boolean> {
+  remove(key: KeyInput, deadline: CallDeadline): boolean | Promise<boolean> {
     const path = this.entries.valuePath
     let existed = true
     const noteExisted = () => {
@@ -106,7 +109,7 @@ export class EntryChanges {
   }
 
   /** Removes the outcome of the key's last load. Returns undefined if it is gone at once. */
-  removeOutcome(text: string, deadline?: ChangeDeadline): Promise<void> | undefined {
+  removeOutcome(text: string, deadline?: CallDeadline): Promise<void> | undefined {
     const { entries } = this
     const path = entries.outcomePath
     const key = entries.outcomeKey(text)
@@ -122,11 +125,12 @@ export class EntryChanges {
 
   /** Most keys have no outcome, and a read is cheaper than a tombstone. */
   private async removeIfFound(change: SlowChange, result: FrontWrite): Promise<void> {
-    const found = change.deadline.request(async (timeout) => {
-      const read = Promise.resolve(this.entries.lookUp(change.path.bucket, change.key))
-      return timeout === undefined ? read : within(read, { ms: timeout })
-    })
-    if ((await found) !== missingEntry) await this.removeSlowly(change, result)
+    const read = Promise.resolve(this.entries.lookUp(change.path.bucket, change.key))
+    // The read may wait in a burst, but ends by itself if its node hangs.
+    const found = await (change.deadline.kind === 'elastic'
+      ? read
+      : within(read, { ms: timeLeft(threadClock, change.deadline.endsAt(now())) }))
+    if (found !== missingEntry) await this.removeSlowly(change, result)
   }
 
   private async removeSlowly(
@@ -150,9 +154,15 @@ export class EntryChanges {
     const node = this.entries.nodeOf(key, path.bucket)
     let result: FrontWrite | RoomWait = first
     if (result === 'full' && front !== undefined) {
-      result = await whenRoom(front, node, { write: change.toFront, isLate: () => deadline.isOver })
-      if (result === 'late') throw deadline.error(`node ${node}`)
-      deadline.noteProgress()
+      // Only the first of the waiting writes is asked, and the queue has moved if its node is not stuck.
+      const isLate = () => {
+        const at = now()
+        deadline.advance(at)
+        return at >= deadline.endsAt(at)
+      }
+      result = await whenRoom(front, node, { write: change.toFront, isLate })
+      if (result === 'late') throw lateError(`node ${node}`)
+      deadline.advance(now())
     }
     if (result === 'stored') return true
     const watched = result === 'too-large' ? front : undefined
@@ -172,32 +182,28 @@ export class EntryChanges {
   private async sendWithRetries(change: SlowChange, readsFirst: boolean): Promise<boolean> {
     const { core } = this
     const { path, key, deadline } = change
-    const request = <R>(send: (timeout: Millis | undefined) => Promise<R>) =>
-      deadline.request(
-        (timeout) => core.current.requests.continueCall(() => send(timeout)),
-        core.current.requests.waiting > 0,
-      )
+    const asStep = { [stepOf]: deadline, timeout: undefined }
     const attempt = async () => {
       if (change.isAbandoned) return
-      if (readsFirst)
-        await request((timeout) => path.bucket.get(key, { timeout })).then(() => deadline.noteProgress())
+      if (readsFirst) await core.current.requests.continueCall(() => path.bucket.get(key, asStep))
       const couldLand = change.mayLand === true
       change.mayLand = true
       try {
-        await request((timeout) => change.send({ ...optionsOf(path), timeout }))
+        await core.current.requests.continueCall(() => change.send({ ...optionsOf(path), ...asStep }))
       } catch (error) {
         if (error instanceof RingspunError && error.outcome === 'refused') change.mayLand = couldLand
         throw error
       }
       core.current.caches.breaker.responded(this.entries.nodeOf(key, path.bucket))
     }
-    const policy = { deadline: deadline.endsAt, pauseMsMax: retryMs, isWrite: true, isRetryable }
+    const policy = { deadline: deadline.endsAt(now()), pauseMsMax: retryMs, isWrite: true, isRetryable }
     await retry(threadClock, policy, attempt)
     return true
   }
 
   private async discard(change: SlowChange): Promise<void> {
-    change.deadline.hasGivenUp = true
+    // A change that ends without its node does not move the key's line.
+    change.deadline.end(false)
     if (!this.deleteFromReserve(change)) await this.confirm(this.entries.fence(change.key), change.deadline)
   }
 
@@ -206,17 +212,15 @@ export class EntryChanges {
   }
 
   /** Waits until a fence is visible to all threads and, in a kept cache, on disk. */
-  confirm(fenced: Promise<void>, deadline: ChangeDeadline): Promise<void> {
-    return deadline.wait(fenced, 'the store', { extraMs: fenceMsMax })
+  confirm(fenced: Promise<void>, deadline: CallDeadline): Promise<void> {
+    return waitFor(deadline, fenced, 'the store', { extraMs: fenceMsMax })
   }
 
-  /** Waits for the rows of an invalidation. With an elastic timeout, they may wait in a burst. */
-  confirmKept(kept: Promise<void>, deadline: ChangeDeadline): Promise<void> {
-    const isInBurst = this.core.current.requests.waiting > 0
-    return deadline.request(
-      (timeout) => (timeout === undefined ? kept : this.confirm(kept, deadline)),
-      isInBurst,
-    )
+  /** Stores the rows of an invalidation. They have a whole timeout, so they may follow a call that fails. */
+  keepRows(numbers: PersistedInvalidations, slots: readonly number[], deadline: CallDeadline): Promise<void> {
+    const rows = this.deadline()
+    rows.whole = deadline
+    return this.confirm(numbers.keep(slots, rows), deadline)
   }
 
   /**
@@ -224,15 +228,17 @@ export class EntryChanges {
    * only frees memory, which is no reason to wait for a stopped thread. That thread must then ignore the
    * request, or it would drop the entries that were set after the `clear`.
    */
-  async dropAll(deadline: ChangeDeadline): Promise<void> {
+  async dropAll(deadline: CallDeadline): Promise<void> {
     const { current } = this.core
     const { name, properties } = this.entries.valuePath.bucket
     const isOptional = properties.durability === 'memory' && !current.caches.isOwner
-    const waitMs = isOptional ? clearWaitMsMax : Math.max(clearWaitMsMax, deadline.endsAt - now())
+    const waitMs = isOptional ? clearWaitMsMax : Math.max(clearWaitMsMax, deadline.endsAt(now()) - now())
     try {
       const dropped = current.beginGeneration(name, now() + waitMs - (clearWaitMsMax - dropMsMax))
-      const response = await deadline.wait(within(dropped, { ms: waitMs }), 'the store', { extraMs: waitMs })
-      if (response !== undefined) deadline.noteProgress()
+      const response = await waitFor(deadline, within(dropped, { ms: waitMs }), 'the store', {
+        extraMs: waitMs,
+      })
+      if (response !== undefined) deadline.advance(now())
     } catch (error) {
       rethrowUnlessStoreFailure(error)
     }

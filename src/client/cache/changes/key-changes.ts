@@ -4,15 +4,18 @@
 //
 // Invariant: all steps of a change share its deadline.
 
+import type { Millis } from '../../../base/units.js'
 import { type CallResult, type ChangeCall, noBytes } from '../../../runtime/relay/call-codec.js'
+import { now } from '../../../runtime/threads/clock.js'
 import { Leases } from '../../../runtime/threads/leases.js'
 import type { KeyInput } from '../../api/api.js'
+import type { CallDeadline } from '../../requests/window/deadline.js'
 import { type Entries, rethrowUnlessStoreFailure } from '../store/entries.js'
 import type { CacheEntry } from '../store/entry.js'
 import type { HolderCalls } from '../store/holder-calls.js'
 import type { StoredKey } from '../store/key-space.js'
 import type { CacheTables } from '../thread/tables.js'
-import { type ChangeDeadline, fenceMsMax } from './change-deadline.js'
+import { fenceMsMax, waitFor } from './change-waits.js'
 import type { EntryChanges } from './entry-changes.js'
 import { repeatChange } from './repeat-change.js'
 import { fenceLoad, revokeLoad } from './revocation.js'
@@ -33,7 +36,7 @@ export function setKey(
   context: ChangeContext,
   stored: StoredKey,
   entry: CacheEntry,
-  deadline: ChangeDeadline,
+  deadline: CallDeadline,
   keepsNumber: () => boolean = () => false,
 ): Promise<undefined> | undefined {
   const { holder } = context.entries
@@ -49,20 +52,37 @@ export function setKey(
   )
 }
 
+/** The holder gets the deadline as it stands when the call is sent. */
+class RelayedDeadline {
+  readonly timeoutMs: Millis
+  readonly isElastic: boolean
+
+  constructor(private readonly deadline: CallDeadline) {
+    this.timeoutMs = deadline.timeoutMs
+    this.isElastic = deadline.kind === 'elastic'
+  }
+
+  get endsAt(): Millis {
+    return this.deadline.endsAt(now())
+  }
+}
+
 function callOf(
   { scopeSlots }: ChangeContext,
   { cache }: HolderCalls,
   { text }: StoredKey,
   entry: Uint8Array,
-  deadline: ChangeDeadline,
+  deadline: CallDeadline,
   { renumbers, isRare }: Pick<ChangeCall, 'renumbers' | 'isRare'>,
 ): ChangeCall {
-  return { type: 'change', cache, text, entry, deadline, scopeSlots, renumbers, isRare }
+  const relayed = new RelayedDeadline(deadline)
+  return { type: 'change', cache, text, entry, deadline: relayed, scopeSlots, renumbers, isRare }
 }
 
-function askHolder(holder: HolderCalls, call: ChangeCall, deadline: ChangeDeadline): Promise<CallResult> {
-  const result = deadline.wait(holder.change(call), 'the holder process', {
-    progress: holder.progress,
+function askHolder(holder: HolderCalls, call: ChangeCall, deadline: CallDeadline): Promise<CallResult> {
+  const result = waitFor(deadline, holder.change(call), 'the holder process', {
+    progress: holder.progress(),
+    replies: holder.replies,
     extraMs: fenceMsMax,
   })
   result.catch(() => holder.withdraw(call))
@@ -77,7 +97,7 @@ function setHere(
   context: ChangeContext,
   stored: StoredKey,
   entry: CacheEntry,
-  deadline: ChangeDeadline,
+  deadline: CallDeadline,
   keepsNumber: () => boolean,
 ): Promise<undefined> | undefined {
   const { key } = stored
@@ -110,7 +130,7 @@ function pastFence({ entries, scopeSlots }: ChangeContext, key: KeyInput, entry:
 export function removeKey(
   context: ChangeContext,
   stored: StoredKey,
-  deadline: ChangeDeadline,
+  deadline: CallDeadline,
   isRare = false,
 ): boolean | Promise<boolean> {
   const { holder } = context.entries
@@ -126,7 +146,7 @@ export function removeKey(
 function removeHere(
   context: ChangeContext,
   stored: StoredKey,
-  deadline: ChangeDeadline,
+  deadline: CallDeadline,
   isRare: boolean,
 ): boolean | Promise<boolean> {
   const revoked = revokeLoad(context, stored, deadline)
@@ -140,7 +160,7 @@ function removeHere(
 function removeRevoked(
   { entries, changes }: ChangeContext,
   { key, text }: StoredKey,
-  deadline: ChangeDeadline,
+  deadline: CallDeadline,
   isRare: boolean,
 ): boolean | Promise<boolean> {
   const existed = isRare && entries.isKnownMissing(key) ? false : changes.remove(key, deadline)
@@ -155,13 +175,13 @@ function removeRevoked(
 async function fenceInstead(
   context: ChangeContext,
   stored: StoredKey,
-  deadline: ChangeDeadline,
+  deadline: CallDeadline,
   error: unknown,
 ): Promise<boolean> {
   rethrowUnlessStoreFailure(error)
   const { leases } = context.tables
   if (!(leases instanceof Leases)) throw error
-  deadline.hasGivenUp = true
+  deadline.end(false)
   await context.changes.confirm(
     fenceLoad(context, stored, leases.voidUnlessStoring(stored.leaseKey)),
     deadline,

@@ -6,10 +6,11 @@
 // disk. Until then, every other change of the key finds that lease too.
 
 import type { Lease } from '../../../runtime/threads/leases.js'
+import type { CallDeadline } from '../../requests/window/deadline.js'
 import type { Entries } from '../store/entries.js'
 import type { StoredKey } from '../store/key-space.js'
 import type { CacheTables } from '../thread/tables.js'
-import type { ChangeDeadline } from './change-deadline.js'
+import { waitFor } from './change-waits.js'
 
 interface Context {
   readonly tables: CacheTables
@@ -23,12 +24,12 @@ interface Context {
 export function revokeLoad(
   context: Context,
   key: StoredKey,
-  deadline: ChangeDeadline,
+  deadline: CallDeadline,
 ): Promise<number | undefined> | undefined {
   const progress = context.tables.holderProgress()
   const revoked = revoke(context, key)
   const subject = progress === undefined ? 'the load that is storing the key' : 'the holder process'
-  return revoked && deadline.wait(revoked, subject, { progress })
+  return revoked && waitFor(deadline, revoked, subject, { progress })
 }
 
 function revoke(context: Context, key: StoredKey): Promise<number | undefined> | undefined {

@@ -26,8 +26,8 @@ import type { ClusterBucket } from '../../bucket/bucket.js'
 import { expiresMax } from '../../bucket/change.js'
 import { totalUse } from '../../catalog/bucket-memory.js'
 import type { ClusterCore } from '../../cluster/core.js'
-import { graceMs } from '../../requests/open-requests.js'
 import { pace } from '../../requests/pace.js'
+import { pauses } from '../../requests/ticker.js'
 import type { CacheCounts } from '../thread/cache-counts.js'
 import { primaryOf } from '../thread/probes.js'
 import { type DecodedValues, freeze } from './decoded-values.js'
@@ -44,8 +44,6 @@ export const storeMsMax: Millis = 2_000
 export const writeMsMax: Millis = 5_000
 /** How long a read waits for the persisted invalidations before it reports a miss. */
 const restoreWaitMs: Millis = 10_000
-/** A read that fails this late has waited for its own thread, as at a breakpoint, and not for the store. */
-const pausedAfterMs: Millis = storeMsMax + 2 * graceMs
 /** How long the store keeps an entry past its lifetime, so that calls that waited for it still find it. */
 const spareMs: Millis = 2_000
 
@@ -269,7 +267,9 @@ export class Entries {
       this.counts.count('skippedRequests')
     } catch (error) {
       rethrowUnlessStoreFailure(error)
-      if (mayRetry && now() - startedAt > pausedAfterMs) return this.fetch(bucket, key, hash, false)
+      // The read has then waited mostly for its own thread, as at a breakpoint, and not for the store.
+      const wasPaused = pauses.excusedMs(startedAt, now()) > storeMsMax / 2
+      if (mayRetry && wasPaused) return this.fetch(bucket, key, hash, false)
       if (error.code === 'deadline' || error.code === 'expired') this.counts.count('skippedRequests')
     }
     // The response would have brought the deletions and invalidations that precede this call.

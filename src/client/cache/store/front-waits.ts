@@ -14,10 +14,10 @@ import { now, threadClock } from '../../../runtime/threads/clock.js'
 import { within } from '../../../runtime/threads/within.js'
 import { pace } from '../../requests/pace.js'
 import { tooManyRequests } from '../../requests/refusals.js'
+import { pauses, startTicks, stopTicks } from '../../requests/ticker.js'
+import { tickMs } from '../../requests/window/pause-clock.js'
 
 export const stuckMs: Millis = 1_000
-/** A pause of this thread counts as this long at most. */
-const tickMs: Millis = 200
 const pollMs: Millis = 1
 /** If a node drains for this long without making room, stuck nodes or other threads have all the logs. */
 const starvedMs: Millis = 2 * stuckMs
@@ -33,32 +33,34 @@ interface Waiter extends WaitingWrite {
   resolve(result: RoomWait | Promise<RoomWait>): void
 }
 
-/** Measures how long a node has been silent during one wait. */
+/** Measures how long a node has been silent during one wait, without the pauses of this thread. */
 class NodeWatch {
-  /** The time since the wait began, without the pauses of this thread. */
-  waitedMs: Millis = 0
   private progress: number
-  private silentSince: Millis = 0
-  private checkedAt: Millis = now()
+  private silentSince: Millis
+  private readonly keepClockRunning = (): void => {}
 
   constructor(
     private readonly front: FrontClient,
     private readonly node: NodeId,
   ) {
+    startTicks(this.keepClockRunning)
+    this.silentSince = pauses.runningTime(now())
     this.progress = front.progressOf(node)
     front.requestDrain(node)
   }
 
   isStuck(): boolean {
     const { front, node } = this
-    const [at, progress] = [now(), front.progressOf(node)]
-    this.waitedMs += Math.min(tickMs, at - this.checkedAt)
-    this.checkedAt = at
-    if (progress !== this.progress) this.silentSince = this.waitedMs
+    const [at, progress] = [pauses.runningTime(now()), front.progressOf(node)]
+    if (progress !== this.progress) this.silentSince = at
     this.progress = progress
-    if (this.waitedMs - this.silentSince >= stuckMs) front.markStuck(node, progress)
+    if (at - this.silentSince >= stuckMs) front.markStuck(node, progress)
     front.requestDrain(node)
     return front.isStuck(node)
+  }
+
+  end(): void {
+    stopTicks(this.keepClockRunning)
   }
 }
 
@@ -68,12 +70,17 @@ export async function unlessStuck(
   node: NodeId,
   sent: Promise<boolean>,
 ): Promise<boolean | undefined> {
-  for (const watch = new NodeWatch(front, node); ; ) {
-    const result = await within(sent, { ms: tickMs })
-    if (result !== undefined) return result
-    // After a change of holder, the write waits for the new nodes.
-    if (front.isReadOnly) return sent
-    if (watch.isStuck()) return undefined
+  const watch = new NodeWatch(front, node)
+  try {
+    for (;;) {
+      const result = await within(sent, { ms: tickMs })
+      if (result !== undefined) return result
+      // After a change of holder, the write waits for the new nodes.
+      if (front.isReadOnly) return sent
+      if (watch.isStuck()) return undefined
+    }
+  } finally {
+    watch.end()
   }
 }
 
@@ -95,22 +102,24 @@ export async function whenRoom(front: FrontClient, node: NodeId, write: WaitingW
 /** Polls until the queue is empty, because a node wakes no thread when it has drained. */
 async function serve(front: FrontClient, node: NodeId, queue: Set<Waiter>): Promise<void> {
   const watch = new NodeWatch(front, node)
-  for (let servedAt = 0, isFull = true; queue.size > 0; ) {
+  for (let servedAt = pauses.runningTime(now()), isFull = true; queue.size > 0; ) {
     await (isFull ? sleep(threadClock, pollMs) : pace.nextTurn())
     const isStuck = watch.isStuck() && !front.isReadOnly
-    const isBypassed = front.isReadOnly || watch.waitedMs - servedAt >= starvedMs
+    const runningAt = pauses.runningTime(now())
+    const isBypassed = front.isReadOnly || runningAt - servedAt >= starvedMs
     const ifFull = isStuck ? 'stuck' : isBypassed ? 'declined' : undefined
     isFull = false
     for (const waiter of queue) {
       const result = attempt(waiter, ifFull)
       isFull = result === undefined
       if (result === undefined) break
-      if (result === 'stored') servedAt = watch.waitedMs
+      if (result === 'stored') servedAt = runningAt
       queue.delete(waiter)
       waiter.resolve(result)
       if (pace.isSpent()) break
     }
   }
+  watch.end()
 }
 
 /** Returns undefined if the write must go on waiting. */

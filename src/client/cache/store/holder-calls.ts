@@ -11,6 +11,7 @@ import { setImmediate } from '../../../runtime/threads/clock.js'
 import type { Lease } from '../../../runtime/threads/leases.js'
 import { errorOfFailure } from '../../attach/failures.js'
 import type { Failure } from '../../attach/handle.js'
+import type { CallDeadline } from '../../requests/window/deadline.js'
 import { holder } from '../thread/circuit-breaker.js'
 import type { CacheTables } from '../thread/tables.js'
 import { CacheEntry, missingEntry } from './entry.js'
@@ -39,8 +40,13 @@ export class HolderCalls {
     return !this.tables.isDetached && !this.tables.holdsWrites(this.path.bucket.name)
   }
 
+  /** Follows the change that has just been made, until it is sent. */
+  progress(): () => number | undefined {
+    return this.calls.progress()
+  }
+
   /** Returns a number that changes whenever the holder responds. */
-  readonly progress = (): number => this.calls.replies
+  readonly replies = (): number => this.calls.replies
 
   /** Resolves to `missingEntry` if the key has no entry, and to undefined if the nodes must be asked. */
   read(text: string, isOutcome: boolean, terms: LeaseTerms | undefined): Promise<CacheEntry | undefined> {
@@ -119,18 +125,14 @@ export class HolderCalls {
   }
 
   /**
-   * Returns whether the key of a delete existed, or undefined if the holder has declined the change. It tells
-   * `deadline` whether the change has ended without its node.
+   * Returns whether the key of a delete existed, or undefined if the holder has declined the change. A change
+   * that has ended without its node does not move the key's line.
    */
-  existedIn(
-    { entry, isRare }: ChangeCall,
-    result: CallResult,
-    deadline: { hasGivenUp: boolean },
-  ): boolean | undefined {
+  existedIn({ entry, isRare }: ChangeCall, result: CallResult, deadline: CallDeadline): boolean | undefined {
     if (result.type === 'failed')
       throw errorOfFailure(JSON.parse(Buffer.from(result.failure).toString()) as Failure)
     if (result.type === 'declined') return undefined
-    if ('hasGivenUp' in result) deadline.hasGivenUp = true
+    if ('hasGivenUp' in result) deadline.end(false)
     // The holder counts the writes that take a message.
     const isInFront =
       this.path.bucket.properties.durability === 'memory' && entry.length < limits.frontLogBytesMax

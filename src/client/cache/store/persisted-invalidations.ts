@@ -11,6 +11,7 @@ import type { Millis } from '../../../base/units.js'
 import { type Invalidations, slotFromText, slotToText } from '../../../runtime/shared/invalidations.js'
 import type { ClusterBucket } from '../../bucket/bucket.js'
 import type { ClusterCore } from '../../cluster/core.js'
+import { type CallDeadline, stepOf } from '../../requests/window/deadline.js'
 
 /** The timeout for reading the persisted invalidations. It is long because a failure empties the cache. */
 const restoreMsMax: Millis = 60_000
@@ -68,16 +69,17 @@ export class PersistedInvalidations {
    * Persists the numbers of these slots. Another thread may raise a slot concurrently, so the write is
    * repeated until it matches the table.
    */
-  async keep(slots: readonly number[]): Promise<void> {
+  async keep(slots: readonly number[], deadline?: CallDeadline): Promise<void> {
     // The cache may since have been reopened with `keep: 'process'`.
     if (this.bucket.properties.durability === 'memory') return
+    const options = { dw: 1, [stepOf]: deadline }
     await Promise.all(
       slots.map(async (slot) => {
         for (let kept: Buffer | undefined; ; ) {
           const row = this.invalidations.row(slot)
           if (kept?.equals(row) === true) return
           await this.core.current.requests.continueCall(() =>
-            this.bucket.put(prefix + slotToText(slot), row, { dw: 1 }),
+            this.bucket.put(prefix + slotToText(slot), row, options),
           )
           kept = row
         }

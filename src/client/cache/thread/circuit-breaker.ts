@@ -8,11 +8,12 @@
 import type { RingspunError } from '../../../base/errors.js'
 import type { Millis, NodeId } from '../../../base/units.js'
 import { supervisorThread } from '../../../core/protocol/address.js'
-import { clearInterval, setImmediate, setInterval, setTimeout } from '../../../runtime/threads/clock.js'
+import { setImmediate, setTimeout } from '../../../runtime/threads/clock.js'
+import { startTicks, stopTicks } from '../../requests/ticker.js'
+import { tickMs } from '../../requests/window/pause-clock.js'
 
 /** The number under which the breaker tracks the holder process. */
 export const holder: NodeId = supervisorThread
-const tickMs: Millis = 100
 const lateMs: Millis = 500
 /** How long a probe may go unanswered. The breaker opens just as the late read times out. */
 const silenceMsMax: Millis = 1_400
@@ -34,7 +35,6 @@ export class CircuitBreaker {
   private readonly waits = new Set<Wait>()
   /** The nodes that have not responded since they were probed. */
   private readonly silent = new Map<NodeId, { readonly since: Millis; isOpen: boolean }>()
-  private timer: NodeJS.Timeout | undefined
   private time: Millis = 0
   private probedAt: Millis = 0
   /** Never returns to 'present', because the attachment to the next holder has its own breaker. */
@@ -102,7 +102,7 @@ export class CircuitBreaker {
     const wait = { node, since: this.time, onOpen }
     this.waits.add(wait)
     this.awaitHolder()
-    this.timer ??= setInterval(() => this.tick(), tickMs).unref()
+    startTicks(this.tick)
     return () => this.waits.delete(wait)
   }
 
@@ -126,9 +126,9 @@ export class CircuitBreaker {
     if (node !== holder) this.responded(holder)
   }
 
-  private tick(): void {
+  private readonly tick = (): void => {
     // The nodes are not to blame for a change of holder.
-    if (this.holderState !== 'present') return clearInterval(this.timer)
+    if (this.holderState !== 'present') return stopTicks(this.tick)
     this.time += tickMs
     for (const [node, silence] of this.silent) {
       if (silence.isOpen || this.time - silence.since < silenceMsMax) continue
@@ -138,10 +138,8 @@ export class CircuitBreaker {
       for (const wait of this.waits) if (wait.node === node) wait.onOpen?.()
     }
     const [oldest] = this.waits
-    if (oldest === undefined && this.silent.size === 0) {
-      clearInterval(this.timer)
-      this.timer = undefined
-    } else if (oldest !== undefined && this.time - Math.max(oldest.since, this.probedAt) >= lateMs) {
+    if (oldest === undefined && this.silent.size === 0) stopTicks(this.tick)
+    else if (oldest !== undefined && this.time - Math.max(oldest.since, this.probedAt) >= lateMs) {
       this.probedAt = this.time
       for (const [node, send] of this.probes()) if (!this.silent.has(node)) void this.probe(node, send)
     }

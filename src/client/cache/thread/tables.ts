@@ -159,7 +159,7 @@ export class CacheTables {
   }
 
   /** In a socket client, returns a number that changes as the holder answers the requests sent so far. */
-  holderProgress(): (() => number) | undefined {
+  holderProgress(): (() => number | undefined) | undefined {
     return this.relay?.progress()
   }
 

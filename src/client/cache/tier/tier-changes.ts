@@ -4,53 +4,65 @@
 //
 // Invariant: if the tier fails, this host still removes its own copy.
 
-import type { ChangeDeadline } from '../changes/change-deadline.js'
-import type { TierTurn } from '../changes/change-queue.js'
+import type { CallDeadline } from '../../requests/window/deadline.js'
+import type { KeyTurn } from '../changes/change-queue.js'
 import { type ChangeContext, removeKey, renumbered, setKey } from '../changes/key-changes.js'
 import { revokeLoad } from '../changes/revocation.js'
 import type { CacheEntry } from '../store/entry.js'
 import type { StoredKey } from '../store/key-space.js'
-import type { TierLink, TierWrite } from './tier-link.js'
+import type { TierLink } from './tier-link.js'
+import type { TierCall } from './tier-order.js'
+import type { TierWrite } from './tier-writer.js'
 
 export interface TierChange<T> {
   readonly context: ChangeContext
   readonly tier: TierLink<T>
   readonly stored: StoredKey
-  readonly deadline: ChangeDeadline
-  readonly turn: TierTurn
+  readonly deadline: CallDeadline
+  readonly turn: KeyTurn
+  /** The place that the change took in the tier's order when the application called it. */
+  readonly call: TierCall | undefined
   /** Waits for the change on this host, and announces it to the others. */
   onAllHosts<R>(local: R): R | Promise<Awaited<R>>
 }
 
-/** `keepsNumber` is as for `setKey`. */
+/** Without an entry, this host keeps no copy. `isVoid` tells whether the thread has invalidated the value. */
 export async function setWithTier<T>(
   change: TierChange<T>,
-  given: CacheEntry,
+  given: CacheEntry | undefined,
   write: TierWrite<T>,
-  keepsNumber: () => boolean,
+  isVoid: () => boolean,
 ): Promise<undefined> {
   const { context, tier, stored, deadline, turn } = change
   const latest = await revokeLoad(context, stored, deadline)
-  const entry = keepsNumber() ? given : renumbered(given, latest)
+  let entry = given
+  // The invalidations so far precede this write in the tier, and must precede it here too.
+  const onTurn = () => {
+    if (entry !== undefined && !isVoid())
+      entry = renumbered(entry, Math.max(latest ?? 0, context.tables.invalidations.last))
+  }
   await tier.whileSetting(stored.text, async () => {
     try {
-      await inTier(change, () => tier.write(stored.text, write))
+      const call = callOf(change, write.tags, isVoid())
+      if (call) await turn.inTier(tier.writer.set(call, stored.text, write, onTurn), () => call.passable())
     } catch (error) {
       await removeCopy(change)
       throw error
     }
-    // The change that has passed this one must not be undone.
-    await change.onAllHosts(turn.passedBy ?? setKey(context, stored, entry, deadline, () => true))
+    // A removal cannot undo the change that has passed this one, and lets reads find the tier's value.
+    if (entry === undefined || turn.isPassed) await removeCopy(change)
+    else await change.onAllHosts(setKey(context, stored, entry, deadline, () => true))
   })
   return undefined
 }
 
 /** See `removeKey` for `isRare` and the result. */
 export async function removeWithTier<T>(change: TierChange<T>, isRare: boolean): Promise<boolean> {
-  const { context, tier, stored, deadline } = change
+  const { context, tier, stored, deadline, turn } = change
   try {
     await revokeLoad(context, stored, deadline)
-    await inTier(change, () => tier.remove(stored.text))
+    const call = callOf(change, undefined, false)
+    if (call) await turn.inTier(tier.writer.remove(call, stored.text), () => call.passable())
   } catch (error) {
     await removeCopy(change, isRare)
     throw error
@@ -58,14 +70,14 @@ export async function removeWithTier<T>(change: TierChange<T>, isRare: boolean):
   return removeCopy(change, isRare)
 }
 
-async function inTier<T>({ turn, deadline }: TierChange<T>, call: () => Promise<void>): Promise<void> {
-  turn.isInTier = true
-  try {
-    await call()
-  } finally {
-    turn.isInTier = false
-    deadline.restart()
-  }
+/** A change that is repeated for another holder calls the tier again, unless a later one has done so. */
+function callOf<T>(
+  { call, turn, tier, stored }: TierChange<T>,
+  tags: readonly string[] | undefined,
+  isVoid: boolean,
+): TierCall | undefined {
+  if (call?.state === 'waiting') return call
+  return turn.isPassed || isVoid ? undefined : tier.order.enter(stored.text, tags)
 }
 
 async function removeCopy<T>(change: TierChange<T>, isRare = false): Promise<boolean> {

@@ -8,22 +8,19 @@ import { RingspunError } from '../../../base/errors.js'
 import { getOrInsert } from '../../../base/maps.js'
 import type { Millis } from '../../../base/units.js'
 import type { How } from '../../../runtime/shared/invalidations.js'
-import { cacheWall, clearTimeout, setTimeout } from '../../../runtime/threads/clock.js'
+import { cacheWall } from '../../../runtime/threads/clock.js'
 import type { Lease } from '../../../runtime/threads/leases.js'
 import { within } from '../../../runtime/threads/within.js'
 import { tierFailed } from '../../cluster/diagnostics.js'
-import type { KeepOptions, Tier, TierEntry, TierSetOptions } from '../api/api.js'
+import type { KeepOptions, Tier, TierEntry } from '../api/api.js'
 import { checkTags } from '../api/options.js'
-import { tierTurnMsMax } from '../changes/change-queue.js'
 import type { Head } from '../store/entry.js'
 import { plainTag } from '../store/key-space.js'
+import type { TierOrder } from './tier-order.js'
+import { type TierWrite, TierWriter } from './tier-writer.js'
 
 /** The longest time that a load waits for its write to the tier. */
 const writeMsMax: Millis = 1_000
-
-export interface TierWrite<T> extends TierSetOptions {
-  readonly value: T
-}
 
 /** The callbacks that notify a cache of changes made by other hosts. */
 export interface TierChanges {
@@ -68,20 +65,19 @@ export class TierLink<T> {
   readonly contestedMisses = new Set<string>()
   /** The read of each key whose lease this thread holds. */
   private readonly reads = new Map<string, TierRead<T>>()
-  /** The values that are waiting to be written, with `writes: { behind }`. */
-  private readonly behind = new Map<string, TierWrite<T>>()
+  readonly writer: TierWriter<T>
   /** The keys with a `set` in flight, and how often the tier has reported each as changed or missing. */
   private readonly setting = new Map<string, { calls: number; changes: number; misses: number }>()
-  /** Resolves when this thread's changes so far have ended, or have had their time. */
-  private earlierChanges: Promise<void> = Promise.resolve()
-  private timer: NodeJS.Timeout | undefined
   private changes: TierChanges | undefined
   private unwatch: (() => void) | undefined
 
   constructor(
     private readonly cache: string,
     private readonly tier: Tier<T>,
-  ) {}
+    readonly order: TierOrder,
+  ) {
+    this.writer = new TierWriter(cache, tier, order)
+  }
 
   /** Whether the tier has ever reported changes through this link. */
   get wasWatched(): boolean {
@@ -142,7 +138,7 @@ export class TierLink<T> {
   async close(): Promise<void> {
     this.unwatch?.()
     this.unwatch = undefined
-    await this.flush()
+    await this.writer.flush()
   }
 
   /**
@@ -168,7 +164,9 @@ export class TierLink<T> {
   /** Reads a key without joining another read. A failure is reported, and counts as a miss. */
   async find(key: string, signal: AbortSignal): Promise<FoundEntry<T> | undefined> {
     try {
-      const known = this.behind.get(key) ?? (await this.tier.get(key, signal))
+      const { writer } = this
+      if (writer.isOutdated(key)) return undefined
+      const known = writer.buffered(key) ?? (await this.tier.get(key, signal))
       if (known === undefined || known === null || known.value === undefined) return undefined
       const tags = checkTags(known.tags?.filter((tag) => !tag.startsWith('\0')))
       const hasPlainTag = known.tags?.includes(plainTag) === true
@@ -181,65 +179,26 @@ export class TierLink<T> {
 
   /** Writes a loaded value. It waits for up to `writeMsMax`, and reports a failure instead of throwing. */
   async keep(key: string, write: TierWrite<T>): Promise<void> {
-    const written = this.write(key, write).catch((error: unknown) => tierFailed(this.cache, 'set', error))
+    const written = this.writer
+      .writeLoaded(key, write)
+      .catch((error: unknown) => tierFailed(this.cache, 'set', error))
     await within(written, { ms: writeMsMax })
-  }
-
-  /** Writes a value, or buffers it for write-behind. Fails if the tier does. */
-  async write(key: string, write: TierWrite<T>): Promise<void> {
-    const { writes = 'through', set } = this.tier
-    if (set === undefined) return
-    if (writes === 'through') {
-      await this.tier.set?.(key, write.value, write)
-      return
-    }
-    this.behind.set(key, write)
-    this.timer ??= setTimeout(() => void this.flush(), writes.behind)
-  }
-
-  /** Writes all buffered values. */
-  async flush(): Promise<void> {
-    clearTimeout(this.timer)
-    this.timer = undefined
-    const all = [...this.behind]
-    const writes = all.map(async ([key, write]) => {
-      try {
-        await this.tier.set?.(key, write.value, write)
-      } catch (error) {
-        tierFailed(this.cache, 'set', error)
-      }
-      // The value stays in the buffer until it is written, because the tier may have an older one.
-      if (this.behind.get(key) === write) this.behind.delete(key)
-    })
-    await Promise.all(writes)
-  }
-
-  async remove(key: string): Promise<void> {
-    this.behind.delete(key)
-    await this.tier.delete?.(key)
   }
 
   /** Removes a value invalidated while being written to the tier. Reports a failure instead of throwing. */
   async removeVoid(key: string): Promise<void> {
-    await this.remove(key).catch((error: unknown) => tierFailed(this.cache, 'delete', error))
+    await this.writer.removeLoaded(key).catch((error: unknown) => tierFailed(this.cache, 'delete', error))
   }
 
-  /** Makes later invalidations wait for a `set` or `delete`, so that the tier receives them in call order. */
-  noteChange(change: Promise<unknown>): void {
-    const ended = within(change, { ms: tierTurnMsMax }).catch(() => {})
-    this.earlierChanges = this.earlierChanges.then(() => ended).then(() => {})
-  }
-
-  /** Invalidates the entries with these tags, or all entries if `tags` is undefined. */
-  async invalidate(tags: readonly string[] | undefined, how: How): Promise<void> {
+  /**
+   * Invalidates the entries with these tags, or all entries if `tags` is undefined. `onEnded` runs before any
+   * later `set` continues, even after a failure.
+   */
+  async invalidate(tags: readonly string[] | undefined, how: How, onEnded: () => void): Promise<void> {
     if (this.tier.invalidate === undefined) {
       const reason = `the tier of the cache ${this.cache} has no invalidate method, so it would keep returning old values`
       throw new RingspunError('option-invalid', reason, { option: 'tier' })
     }
-    await this.earlierChanges
-    for (const [key, write] of this.behind) {
-      if (tags === undefined || write.tags.some((tag) => tags.includes(tag))) this.behind.delete(key)
-    }
-    await this.tier.invalidate(tags, how)
+    await this.writer.invalidate(tags, how, onEnded)
   }
 }

@@ -4,7 +4,7 @@
 //
 // Invariant: the pinned seed of every entry still shows its fault, so the fix must remove the entry.
 
-import type { Call, Disturbance, History } from './history.js'
+import type { Call, History } from './history.js'
 import type { Plan } from './plan.js'
 
 /** What a check has reported, and the run in which it did so. */
@@ -27,70 +27,7 @@ export interface KnownFault {
   matches(evidence: Evidence): boolean
 }
 
-const waitChecks = ['a call exceeds its bound', 'a call waits for nodes that hang']
-
-/** The faults of one kind that overlap with a call. */
-function faultsBeside(call: Call, history: History, kind: Disturbance['kind']): Disturbance[] {
-  return history.disturbances.filter(
-    (each) => each.kind === kind && each.from < call.endedAt && call.startedAt < each.until,
-  )
-}
-
-function isSocketChange({ client, extraMs }: Call): boolean {
-  return client.usesSocket && extraMs !== undefined
-}
-
-export const knownFaults: readonly KnownFault[] = [
-  {
-    name: 'A socket client keeps the values of failed changes that it has sent to a hung holder.',
-    seed: 1_000_201,
-    checks: ['a queue holds the values of calls that have ended'],
-    matches: ({ text }) => text.endsWith('RelayedCalls.sent'),
-  },
-  {
-    name: 'The updates and transactions that queue up for one key are not shed.',
-    seed: 2_000_031,
-    checks: ['a growing queue is not shed'],
-    matches: ({ calls: [call] }) => call?.name === 'slowUpdate' || call?.name === 'transaction',
-  },
-  {
-    name: 'Updates that write nothing prolong the default timeout of calls for other keys.',
-    seed: 111_677,
-    checks: waitChecks,
-    matches: ({ calls: [call], history }) =>
-      history.calls.some(
-        ({ name, outcome, client, space, key, endedAt }) =>
-          name === 'readByUpdate' &&
-          outcome === 'ok' &&
-          client === call?.client &&
-          space === call.space &&
-          key !== call.key &&
-          call.startedAt < endedAt &&
-          endedAt < call.endedAt,
-      ),
-  },
-  {
-    name: "A holder that resumes restarts the timeout of a socket client's change, although its nodes hang.",
-    seed: 471_125,
-    checks: waitChecks,
-    matches: ({ calls: [call], history }) =>
-      call !== undefined &&
-      isSocketChange(call) &&
-      faultsBeside(call, history, 'pause-holder').some(({ until }) => until < call.endedAt) &&
-      history.during(call.startedAt, call.endedAt).some(({ kind }) => kind.startsWith('pause-node')),
-  },
-  {
-    name: "Beside hung nodes, a busy socket client's change of a kept cache gets a second timeout.",
-    seed: 431_078,
-    checks: ['a call waits for nodes that hang'],
-    matches: ({ calls: [call], history }) =>
-      call !== undefined &&
-      isSocketChange(call) &&
-      call.space === 'kept-cache' &&
-      faultsBeside(call, history, 'pause-nodes').length > 0 &&
-      faultsBeside(call, history, 'busy-client').some(({ client }) => client === call.client),
-  },
-]
+export const knownFaults: readonly KnownFault[] = []
 
 /** The list describes this build, so it excuses nothing if another `build` is tested. */
 export function knownFaultsOf(build: string | undefined): readonly KnownFault[] {

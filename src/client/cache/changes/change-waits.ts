@@ -1,0 +1,75 @@
+// Ends the waits of a cache's changes at their deadlines. They share the thread's ticker, because with a
+// timer each, a large burst would spend its time on them.
+//
+// Invariant: no wait outlasts its deadline by more than its `extraMs`, unless the holder has taken over the
+// deadline and is still responding.
+
+import { RingspunError } from '../../../base/errors.js'
+import type { Millis } from '../../../base/units.js'
+import { now } from '../../../runtime/threads/clock.js'
+import { setTicksReferenced, startTicks, stopTicks } from '../../requests/ticker.js'
+import type { CallDeadline } from '../../requests/window/deadline.js'
+
+/** How long after the deadline a change may take to make the key's old value unreadable. */
+export const fenceMsMax: Millis = 1_000
+
+export interface WaitOptions {
+  /** Returns a number that changes as the change moves up in a queue, and undefined once it has left. */
+  readonly progress?: (() => number | undefined) | undefined
+  /** Returns a number that changes whenever the holder responds, for a change that the holder runs. */
+  readonly replies?: (() => number) | undefined
+  readonly extraMs?: Millis
+}
+
+const checks = new Set<(at: Millis, mayFail: boolean) => void>()
+
+function checkAll(hasResumed: boolean): void {
+  const at = now()
+  for (const check of checks) check(at, !hasResumed)
+  if (checks.size === 0) stopTicks(checkAll)
+}
+
+export function lateError(subject: string): RingspunError {
+  const reason = `${subject} did not respond before the deadline of this change to the cache`
+  return new RingspunError('deadline', reason)
+}
+
+/** Resolves like `work`, or fails at the deadline. `subject` names what has not responded. */
+export function waitFor<R>(
+  deadline: CallDeadline,
+  work: Promise<R>,
+  subject: string,
+  { progress, replies, extraMs = 0 }: WaitOptions = {},
+): Promise<R> {
+  startTicks(checkAll)
+  let [position, replied] = [progress?.(), replies?.()]
+  let holder: CallDeadline | undefined
+  return new Promise((resolve, reject) => {
+    const check = (at: Millis, mayFail: boolean) => {
+      const current = progress?.()
+      if (current !== undefined && current !== position) deadline.advance(at)
+      position = current
+      if (replies?.() !== replied) {
+        // The holder moves its copy of the deadline in a burst, which must not move the key's line here.
+        holder ??= Object.assign(deadline.forStep(), { whole: undefined })
+        holder.advance(at)
+        replied = replies?.()
+      }
+      if (!mayFail || at < (holder ?? deadline).endsAt(at) + extraMs) return
+      end()
+      reject(lateError(subject))
+    }
+    const end = () => checks.delete(check) && checks.size === 0 && setTicksReferenced(false)
+    if (checks.add(check).size === 1) setTicksReferenced(true)
+    work.then(
+      (result) => {
+        end()
+        resolve(result)
+      },
+      (error: unknown) => {
+        end()
+        reject(error)
+      },
+    )
+  })
+}

@@ -1,0 +1,190 @@
+// Tests the order in which one thread's changes reach a tier whose calls end when the test lets them.
+
+import { describe, expect, test, vi } from 'vitest'
+import { RingspunError } from '../../../dist/base/errors.js'
+import { openShared } from '../helpers.js'
+
+const cluster = await openShared({ threads: 0, nodes: 1 })
+const tagged = { tags: ['team'] }
+let caches = 0
+
+/** A call whose name has been passed to `hold` takes effect only when the returned function is called. */
+function open(overrides = {}, options = {}) {
+  const rows = new Map()
+  const calls: string[] = []
+  const gates = new Map<string, Promise<void>>()
+  const call = async (name: string, apply: () => void) => {
+    calls.push(name)
+    const gate = gates.get(name)
+    gates.delete(name)
+    await gate
+    apply()
+  }
+  const tier = {
+    get: async (key) => rows.get(key),
+    set: (key, value, { tags }) => call(`set ${value}`, () => rows.set(key, { value, tags })),
+    delete: (key) => call(`delete ${key}`, () => rows.delete(key)),
+    invalidate: (tags) =>
+      call('invalidate', () => {
+        for (const [key, row] of rows)
+          if (!tags || row.tags.some((tag) => tags.includes(tag))) rows.delete(key)
+      }),
+    ...overrides,
+  }
+  const hold = (name: string) => {
+    let release = () => {}
+    gates.set(name, new Promise((resolve) => (release = resolve)))
+    return release
+  }
+  const sent = (name: string) => vi.waitUntil(() => calls.includes(name), { interval: 5, timeout: 20_000 })
+  const stored = () => Object.fromEntries(Array.from(rows, ([key, { value }]) => [key, value]))
+  return { cache: cluster.cache(`ordered-${++caches}`, { tier, ...options }), calls, hold, sent, stored }
+}
+
+describe.concurrent('a write-through tier', () => {
+  test('receives sets and the invalidations that cover them in call order', async () => {
+    const { cache, calls, stored } = open()
+    await Promise.all([
+      cache.set('a', 1, tagged),
+      cache.set('a', 2, tagged),
+      cache.invalidate('team', 'gone'),
+      cache.set('b', 3, tagged),
+    ])
+    expect(calls).toEqual(['set 1', 'set 2', 'invalidate', 'set 3'])
+    expect([stored(), cache.peek('a'), cache.peek('b')?.value]).toEqual([{ b: 3 }, undefined, 3])
+  })
+
+  test('receives an invalidation without waiting for a set that it does not cover', async () => {
+    const { cache, calls, hold } = open()
+    const release = hold('set 1')
+    const pending = [cache.set('a', 1), cache.invalidate('team'), cache.set('b', 2)]
+    await new Promise(setImmediate)
+    expect(calls.toSorted()).toEqual(['invalidate', 'set 1', 'set 2'])
+    release()
+    await Promise.all(pending)
+  })
+
+  test.each([
+    ['invalidate', (cache) => cache.invalidate('team', 'gone')],
+    ['clear', (cache) => cache.clear()],
+    ['delete', (cache) => cache.delete('a')],
+    ['set', (cache) => cache.set('a', 2)],
+  ])('does not keep a slow set that a later %s has passed', async (_name, change) => {
+    const { cache, hold, sent, stored } = open()
+    const release = hold('set 1')
+    const slow = cache.set('a', 1, tagged)
+    await sent('set 1')
+    await change(cache)
+    release()
+    await slow
+    expect([stored(), await cache.get('a')]).toEqual([{}, undefined])
+  })
+
+  test('without delete receives the later change again instead', async () => {
+    const { cache, hold, sent, stored } = open({ delete: undefined })
+    const releases = [hold('set 1'), hold('set 2')]
+    const slow = [cache.set('a', 1), cache.set('b', 2, tagged)]
+    await sent('set 2')
+    await Promise.all([cache.set('a', 3), cache.invalidate('team')])
+    for (const release of releases) release()
+    await Promise.all(slow)
+    expect(stored()).toEqual({ a: 3 })
+  })
+
+  test('never receives a waiting set that an invalidation has passed', async () => {
+    const { cache, calls, hold, stored } = open()
+    await cache.set('a', 0)
+    const { context } = cache
+    let resume = () => {}
+    const revoked = new Promise((resolve) => (resume = resolve))
+    vi.spyOn(context.tables.leases, 'forbidStoring').mockImplementationOnce(() => revoked)
+    const waiting = cache.set('a', 1, tagged)
+    vi.restoreAllMocks()
+    hold('set 1')
+    await cache.invalidate('team', 'gone')
+    resume()
+    await waiting
+    expect([calls, stored()]).toEqual([['set 0', 'invalidate', 'delete a'], {}])
+  })
+
+  test('is not read while it holds a value that is being removed', async () => {
+    const { cache, hold, sent, stored } = open()
+    const [release, finish] = [hold('set 1'), hold('delete a')]
+    const slow = cache.set('a', 1, tagged)
+    await cache.invalidate('team', 'gone')
+    release()
+    await sent('delete a')
+    expect([stored(), await cache.get('a')]).toEqual([{ a: 1 }, undefined])
+    finish()
+    await slow
+  })
+
+  test('lets a passed set return before the next, which is then written again', async () => {
+    const { cache, calls, hold, sent } = open()
+    const releases = [hold('set 1'), hold('set 2')]
+    const sets = [cache.set('a', 1), cache.set('a', 2)]
+    await sent('set 2')
+    releases[0]()
+    await sets[0]
+    expect(await cache.get('a')).toBe(1)
+    releases[1]()
+    await sets[1]
+    expect([calls, await cache.get('a')]).toEqual([['set 1', 'set 2', 'set 2'], 2])
+  })
+
+  test('makes a failure indeterminate, because the old value is gone', async () => {
+    const { cache } = open({ set: () => Promise.reject(new RingspunError('unavailable', 'down')) })
+    await expect(cache.set('a', 1)).rejects.toMatchObject({ code: 'unavailable', outcome: 'indeterminate' })
+    await expect(cache.set('', 1)).rejects.toMatchObject({ outcome: 'refused' })
+  })
+})
+
+describe.concurrent('a write-behind tier', () => {
+  const behind = { writes: { behind: 1 } }
+
+  test('receives a set that follows an invalidation, however slow that is', async () => {
+    const { cache, calls, hold, stored } = open(behind)
+    const release = hold('invalidate')
+    const invalidated = cache.invalidate('team', 'gone')
+    await cache.set('a', 1, tagged)
+    expect(await cache.get('a')).toBe(1)
+    expect(calls).toEqual(['invalidate'])
+    release()
+    await invalidated
+    await expect.poll(stored).toEqual({ a: 1 })
+  })
+
+  test('does not fall back to a value without the tag when a buffered one is invalidated', async () => {
+    const { cache, sent, stored } = open(behind)
+    await cache.set('a', 1)
+    await sent('set 1')
+    await cache.set('a', 2, tagged)
+    await cache.invalidate('team', 'gone')
+    expect([stored(), await cache.get('a')]).toEqual([{}, undefined])
+  })
+
+  test.each([
+    ['delete', (cache) => cache.delete('a'), 'delete a', {}],
+    ['clear', (cache) => cache.clear(), 'invalidate', {}],
+    ['set', (cache) => cache.set('a', 2), 'set 2', { a: 2 }],
+  ])('ends with the result of a %s that has passed a slow flush', async (_name, change, call, result) => {
+    const { cache, calls, hold, sent, stored } = open(behind)
+    const release = hold('set 1')
+    await cache.set('a', 1)
+    await sent('set 1')
+    await change(cache)
+    await sent(call)
+    release()
+    await vi.waitUntil(() => calls.length === 3)
+    await expect.poll(stored).toEqual(result)
+  })
+
+  test('receives a value again at the next flush if it has not responded', async () => {
+    const { cache, hold, sent, stored } = open(behind)
+    hold('set 1')
+    await cache.set('a', 1)
+    await sent('set 1')
+    await cache.set('b', 2)
+    await expect.poll(stored, { timeout: 20_000 }).toEqual({ a: 1, b: 2 })
+  })
+})
