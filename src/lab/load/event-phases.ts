@@ -107,7 +107,7 @@ export class EventPhases<H extends Samples = RecordableHistogram> {
   }
 }
 
-/** Returns the events that are due at `atMs`, and the earlier ones from which the target has not recovered. */
+/** Returns the events that are due at `atMs`, and the earlier ones that are not over yet. */
 function eventsInEffect(events: readonly EventReport[], atMs: Millis): string[] {
   const at = atMs / 1000
   const continues = ({ second, recoveredSecond = Number.POSITIVE_INFINITY, error }: EventReport) =>

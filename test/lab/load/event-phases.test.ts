@@ -1,5 +1,5 @@
-// Tests which phase of a run gets each operation, and how the report describes the phases. The operations have
-// given times, so no result depends on a clock.
+// Tests which phase of a run gets each operation, and how the report describes the phases. The operations
+// have given times, so no result depends on a clock.
 
 import { expect, test } from 'vitest'
 import { renderHtml } from '../../../dist/cli/lab/load-html.js'
@@ -16,8 +16,8 @@ import { Totals } from '../../../dist/lab/load/totals.js'
 const runMs = 15_000
 
 /**
- * Feeds a client loop one operation per millisecond. `endOf` says when an operation completes, or is undefined
- * if it fails. `recoveries` has the time at which the target recovers from each event, if it does.
+ * Feeds a client loop one operation per millisecond. `endOf` says when an operation completes, or is
+ * undefined if it fails. `recoveries` has the time at which the target recovers from each event, if it does.
  */
 function reportOf(
   recoveries: Record<string, number | undefined>,
