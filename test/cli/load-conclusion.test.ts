@@ -93,7 +93,7 @@ test("misses are compared without the origin's wait, which may vary by more than
   expect(textOf(fast, slow)).toMatch(/misses are 2.0 times as fast on A \(50.0 µs against 100 µs.* exceeds/)
   const lines = render([{ ...fast, originLoads: 5 }]).map(cellsOf)
   expect(lines).toContain('miss|5|2.05|2.05|2.05|2.05')
-  expect(lines).toContain('miss without origin|5|-|-|0.0500|0.0500')
+  expect(lines).toContain('miss - origin|5|-|-|0.0500|0.0500')
   const older = { ...slow, outcomes: { ...slow.outcomes, miss: { serviceTime: { p50: 1.1 } } } }
   expect(textOf(fast, older)).not.toContain('misses are')
 })

@@ -2,6 +2,7 @@
 //
 // Invariant: a percentile with too few samples is marked in the table. A sentence gives the maximum instead.
 
+import { busyMachineWarning } from '../../lab/load/busy-machine.js'
 import { phasePercentiles } from '../../lab/load/event-phases.js'
 import type { EventPhase, LoadReport, PhasePercentile } from '../../lab/load/report.js'
 import { requestsMinFor } from '../../lab/load/sampling-error.js'
@@ -67,18 +68,21 @@ function actionsOf({ events }: EventPhase): string {
   return events.map(actionOf).join(', ') || 'event'
 }
 
-/** Returns one paragraph for each run that has reached an event. */
+/** Returns one paragraph for each run that has reached an event, followed by any caveats. */
 export function phaseAnswers(reports: readonly LoadReport[]): string[] {
   const isComparison = reports.length > 1
   const answers = reports.flatMap(({ phases, target }, run) => {
     if (phases === undefined) return []
     return `${isComparison ? `${letterOf(run)} (${target}): ` : ''}${answerOf(phases, isComparison)}`
   })
-  if (!reports.some(({ phases, arrivals }) => phases !== undefined && arrivals === undefined)) return answers
-  return [
-    ...answers,
-    'A closed loop sends less while the target is slow, which hides most of a fault: set --rate.',
+  const measured = reports.filter(({ phases }) => phases !== undefined)
+  const caveats = [
+    measured.some(({ arrivals }) => arrivals === undefined) &&
+      'A closed loop sends less while the target is slow, which hides most of a fault: set --rate.',
+    measured.some(({ otherProgramsShare }) => busyMachineWarning(otherProgramsShare) !== undefined) &&
+      'Other programs kept the machine busy, and may have caused these latencies: repeat the run.',
   ]
+  return [...answers, ...caveats.filter((caveat) => caveat !== false)]
 }
 
 /** Compares the worst phase of an event with the first and the last phase. */

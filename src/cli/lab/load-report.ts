@@ -96,7 +96,7 @@ export function serviceTimeTable(report: LoadReport): Table {
   const own = originLoads ? outcomes?.miss.withoutOrigin : undefined
   if (own?.count)
     rows.push([
-      'miss without origin',
+      'miss - origin',
       perSecond(own.count),
       '-',
       '-',
@@ -321,6 +321,8 @@ export function notesOf(report: LoadReport): string[] {
   if (unsent > 0)
     lines.push(`${perSecond(unsent)} operations were due but never sent; the column FAILED includes them`)
   if (hitRatio !== undefined) lines.push(`hit ratio ${percent(hitRatio, 2)}`)
+  if (report.originLoads && report.outcomes?.miss.withoutOrigin?.count)
+    lines.push('the row "miss - origin" has the service times of misses without their wait for the origin')
   if (report.originLoads !== undefined)
     lines.push(`${perSecond(report.originLoads)} loads reached the origin`)
   const { none, one, two, more } = versions

@@ -121,8 +121,9 @@ test('failures count for their phase, and rank as the slowest operations in a co
   expect(phaseAnswers([stalled, saved])[1]).toMatch(/^B \(a\): .* infinite during "kill node 2"/)
 })
 
-test('the answer for a closed loop says that it hides most of a fault', () => {
+test('the answer has a caveat for a closed loop, and for a busy machine', () => {
   expect(phaseAnswers([{ ...stalled, arrivals: undefined }]).at(-1)).toContain('set --rate')
+  expect(phaseAnswers([{ ...stalled, otherProgramsShare: 0.5 }]).at(-1)).toContain('machine busy')
   expect(phaseAnswers([stalled])).toHaveLength(1)
 })
 
