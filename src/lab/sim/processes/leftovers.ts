@@ -16,10 +16,10 @@ export const idleMs: Millis = cleanupMs + pollMs
 /** A reused buffer keeps the last value that it has carried, and there may be one for each node. */
 const reusedBuffersMax = 5
 /**
- * The places that are meant to keep values. `HotValues` caches them within a budget, and a gateway collects the
- * copies for read repair after it has responded.
+ * The places that are meant to keep values. `HotValues` caches them within a budget, a gateway collects the
+ * copies for read repair after it has responded, and a write-behind tier has a buffer.
  */
-const keepers = /HotValues\.|SharedReads\.gateway/
+const keepers = /HotValues\.|SharedReads\.gateway|\.behind\b/
 /** Every value of a workload has a field with this name, which its encoding contains near the start. */
 const marker = 'padding'
 const markerOffsetMax = 1_024
