@@ -61,11 +61,8 @@ export interface ChangeCall extends KeyCall {
 export type CacheCall = ReadCall | StoreCall | ChangeCall
 
 export type CallResult =
-  /**
-   * The client must use messages to the nodes instead. `mayHaveApplied` marks a call whose holder has gone
-   * without responding.
-   */
-  | { readonly type: 'declined'; readonly mayHaveApplied?: true }
+  /** The client must use messages to the nodes instead. */
+  | { readonly type: 'declined' }
   /** The holder has not run a read, because the results of its batch are too large. */
   | { readonly type: 'batch-full' }
   /** `entry` is empty if the key has none. With a `lease`, the key has no outcome either. */

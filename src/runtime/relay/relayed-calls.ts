@@ -188,7 +188,7 @@ export class RelayedCalls {
   /** Call this once the channel has closed. */
   close(): void {
     this.hold()
-    for (const { resolve } of this.sent.values()) resolve({ type: 'declined', mayHaveApplied: true })
+    for (const { resolve } of this.sent.values()) resolve(declined)
     this.sent.clear()
   }
 }

@@ -17,7 +17,6 @@ import type { StoredKey } from '../store/key-space.js'
 import type { CacheTables } from '../thread/tables.js'
 import { fenceMsMax, waitFor } from './change-waits.js'
 import type { EntryChanges } from './entry-changes.js'
-import { repeatChange } from './repeat-change.js'
 import { fenceLoad, revokeLoad } from './revocation.js'
 
 export interface ChangeContext {
@@ -47,7 +46,7 @@ export function setKey(
   })
   return askHolder(holder, call, deadline).then((result) =>
     holder.existedIn(call, result, deadline) === undefined
-      ? afterDecline(result, () => setHere(context, stored, entry, deadline, keepsNumber))
+      ? setHere(context, stored, entry, deadline, keepsNumber)
       : undefined,
   )
 }
@@ -87,10 +86,6 @@ function askHolder(holder: HolderCalls, call: ChangeCall, deadline: CallDeadline
   })
   result.catch(() => holder.withdraw(call))
   return result
-}
-
-function afterDecline<R>(result: CallResult, apply: () => R | Promise<R>): R | Promise<R> {
-  return 'mayHaveApplied' in result ? repeatChange(apply) : apply()
 }
 
 function setHere(
@@ -137,9 +132,7 @@ export function removeKey(
   if (!holder?.isUsable) return removeHere(context, stored, deadline, isRare)
   const call = callOf(context, holder, stored, noBytes, deadline, { renumbers: false, isRare })
   return askHolder(holder, call, deadline).then(
-    (result) =>
-      holder.existedIn(call, result, deadline) ??
-      afterDecline(result, () => removeHere(context, stored, deadline, isRare)),
+    (result) => holder.existedIn(call, result, deadline) ?? removeHere(context, stored, deadline, isRare),
   )
 }
 
