@@ -218,7 +218,7 @@ function timeCombined({ change, callers }: Step): void {
     const { deadline, outcome, reject } = caller
     if (deadline === change.deadline || caller.isTimed) continue
     caller.isTimed = true
-    waitFor(deadline, outcome, 'the store', { extraMs: fenceMsMax }).catch(reject)
+    waitFor(deadline, outcome, 'the store', { extraMs: fenceMsMax, isPassive: true }).catch(reject)
   }
 }
 

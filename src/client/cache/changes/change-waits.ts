@@ -19,9 +19,13 @@ export interface WaitOptions {
   /** Returns a number that changes whenever the holder responds, for a change that the holder runs. */
   readonly replies?: (() => number) | undefined
   readonly extraMs?: Millis
+  /** True if the wait only follows other work, and so need not keep the thread alive. */
+  readonly isPassive?: boolean
 }
 
 const checks = new Set<(at: Millis, mayFail: boolean) => void>()
+/** The number of waits that keep the thread alive. */
+let referenced = 0
 
 function checkAll(hasResumed: boolean): void {
   const at = now()
@@ -39,7 +43,7 @@ export function waitFor<R>(
   deadline: CallDeadline,
   work: Promise<R>,
   subject: string,
-  { progress, replies, extraMs = 0 }: WaitOptions = {},
+  { progress, replies, extraMs = 0, isPassive = false }: WaitOptions = {},
 ): Promise<R> {
   startTicks(checkAll)
   let [position, replied] = [progress?.(), replies?.()]
@@ -59,8 +63,9 @@ export function waitFor<R>(
       end()
       reject(lateError(subject))
     }
-    const end = () => checks.delete(check) && checks.size === 0 && setTicksReferenced(false)
-    if (checks.add(check).size === 1) setTicksReferenced(true)
+    const end = () => checks.delete(check) && !isPassive && --referenced === 0 && setTicksReferenced(false)
+    checks.add(check)
+    if (!isPassive && ++referenced === 1) setTicksReferenced(true)
     work.then(
       (result) => {
         end()

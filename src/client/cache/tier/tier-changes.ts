@@ -77,7 +77,7 @@ function callOf<T>(
   isVoid: boolean,
 ): TierCall | undefined {
   if (call?.state === 'waiting') return call
-  return turn.isPassed || isVoid ? undefined : tier.order.enter(stored.text, tags)
+  return turn.isPassed || isVoid ? undefined : tier.writer.order.enter(stored.text, tags)
 }
 
 async function removeCopy<T>(change: TierChange<T>, isRare = false): Promise<boolean> {

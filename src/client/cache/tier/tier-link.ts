@@ -16,8 +16,7 @@ import type { KeepOptions, Tier, TierEntry } from '../api/api.js'
 import { checkTags } from '../api/options.js'
 import type { Head } from '../store/entry.js'
 import { plainTag } from '../store/key-space.js'
-import type { TierOrder } from './tier-order.js'
-import { type TierWrite, TierWriter } from './tier-writer.js'
+import type { TierWrite, TierWriter } from './tier-writer.js'
 
 /** The longest time that a load waits for its write to the tier. */
 const writeMsMax: Millis = 1_000
@@ -65,7 +64,6 @@ export class TierLink<T> {
   readonly contestedMisses = new Set<string>()
   /** The read of each key whose lease this thread holds. */
   private readonly reads = new Map<string, TierRead<T>>()
-  readonly writer: TierWriter<T>
   /** The keys with a `set` in flight, and how often the tier has reported each as changed or missing. */
   private readonly setting = new Map<string, { calls: number; changes: number; misses: number }>()
   private changes: TierChanges | undefined
@@ -74,10 +72,8 @@ export class TierLink<T> {
   constructor(
     private readonly cache: string,
     private readonly tier: Tier<T>,
-    readonly order: TierOrder,
-  ) {
-    this.writer = new TierWriter(cache, tier, order)
-  }
+    readonly writer: TierWriter<T>,
+  ) {}
 
   /** Whether the tier has ever reported changes through this link. */
   get wasWatched(): boolean {

@@ -12,8 +12,6 @@ import { getOrInsert } from '../../../base/maps.js'
 import type { Millis } from '../../../base/units.js'
 import { now } from '../../../runtime/threads/clock.js'
 import { within } from '../../../runtime/threads/within.js'
-import type { ClusterCore } from '../../cluster/core.js'
-import type { WriteQueues } from '../../requests/write-queue.js'
 
 /** How long a call in the tier holds up later ones. An invalidation waits this long in all. */
 export const tierTurnMsMax: Millis = 1_000
@@ -166,12 +164,4 @@ export class TierOrder {
     }
     return false
   }
-}
-
-const orders = new WeakMap<WriteQueues, Map<string, TierOrder>>()
-
-/** Like the change queue, the order is shared by a thread's handles, and outlasts a change of holder. */
-export function tierOrderOf({ current }: ClusterCore, cache: string): TierOrder {
-  const byCache = getOrInsert(orders, current.requests.writes, () => new Map<string, TierOrder>())
-  return getOrInsert(byCache, cache, () => new TierOrder())
 }

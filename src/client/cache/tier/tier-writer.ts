@@ -4,12 +4,14 @@
 // Invariant: when the calls of a key have ended, the tier holds the result of the last one, or nothing. A
 // write-behind tier always holds that result.
 
+import { getOrInsert } from '../../../base/maps.js'
 import type { Millis } from '../../../base/units.js'
 import type { How } from '../../../runtime/shared/invalidations.js'
 import { clearTimeout, setTimeout } from '../../../runtime/threads/clock.js'
 import { tierFailed } from '../../cluster/diagnostics.js'
 import type { Tier, TierSetOptions } from '../api/api.js'
-import { lostAfterMs, type TierCall, type TierOrder, tierTurnMsMax } from './tier-order.js'
+import type { ChangeQueue } from '../changes/change-queue.js'
+import { lostAfterMs, type TierCall, TierOrder, tierTurnMsMax } from './tier-order.js'
 
 export interface TierWrite<T> extends TierSetOptions {
   readonly value: T
@@ -31,7 +33,7 @@ export class TierWriter<T> {
   constructor(
     private readonly cache: string,
     private readonly tier: Tier<T>,
-    private readonly order: TierOrder,
+    readonly order: TierOrder,
   ) {}
 
   private get behindMs(): Millis | undefined {
@@ -173,4 +175,21 @@ export class TierWriter<T> {
     call.become(later, undefined)
     return async () => this.tier.delete?.(key as string)
   }
+}
+
+interface Writers {
+  readonly order: TierOrder
+  readonly byTier: WeakMap<object, unknown>
+}
+
+const writers = new WeakMap<ChangeQueue, Map<string, Writers>>()
+
+/** Like the change queue, a writer is shared by a thread's handles, and outlasts a change of holder. */
+export function tierWriterOf<T>(queue: ChangeQueue, cache: string, tier: Tier<T>): TierWriter<T> {
+  const byCache = getOrInsert(writers, queue, () => new Map<string, Writers>())
+  const { order, byTier } = getOrInsert(byCache, cache, () => ({
+    order: new TierOrder(),
+    byTier: new WeakMap(),
+  }))
+  return getOrInsert(byTier, tier, () => new TierWriter(cache, tier, order)) as TierWriter<T>
 }
