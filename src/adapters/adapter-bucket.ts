@@ -100,11 +100,16 @@ export class AdapterBucket<T> {
 
 const warned = new Set<string>()
 
-/** Emits a process warning, once per adapter and error code. */
-export function warnOnce(adapter: string, error: unknown, what = 'continues without its bucket'): undefined {
+/** Emits a process warning, once per adapter, error code and `topic`. */
+export function warnOnce(
+  adapter: string,
+  error: unknown,
+  what = 'continues without its bucket',
+  topic = '',
+): undefined {
   const { message, remedy, code = '' } = Object(error) as Partial<RingspunError>
-  if (warned.has(adapter + code)) return undefined
-  warned.add(adapter + code)
+  if (warned.has(adapter + topic + code)) return undefined
+  warned.add(adapter + topic + code)
   const text = `${adapter} ${what}: ${message}${remedy ? `: ${remedy}` : ''}`
   process.emitWarning(text, { type: 'RingspunWarning', code: String(code) })
   return undefined

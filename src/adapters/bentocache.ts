@@ -1,11 +1,13 @@
-// The `ringspun/bentocache` entry point, which makes a bucket the second layer of a BentoCache store.
+// The `ringspun/bentocache` entry point, which makes a cache or a bucket the second layer of a BentoCache
+// store.
 
 import type { Millis } from '../base/units.js'
-import type { AdapterBucket } from './adapter-bucket.js'
-import { type BucketSource, checkedBucket, lifetime } from './checked-bucket.js'
+import type { BucketSource } from './checked-bucket.js'
+import { openStore, type StoreSource } from './open-store.js'
 import { checkPeerVersion } from './peer-versions.js'
+import type { Store } from './store.js'
 
-export type { BucketSource }
+export type { BucketSource, StoreSource }
 
 /** The driver interface that BentoCache calls. */
 export interface BentocacheDriver {
@@ -21,39 +23,36 @@ export interface BentocacheDriver {
 }
 
 /**
- * Creates a second-layer driver: `bentostore().useL2Layer(bentocacheDriver(cluster.bucket('cache')))`. Keys
- * are stored as `prefix:namespace:key`. The cluster stays open when BentoCache disconnects.
+ * Creates a second-layer driver: `bentostore().useL2Layer(bentocacheDriver(cluster.cache('bento')))`. A
+ * bucket stores keys as `prefix:namespace:key`. The cluster stays open when BentoCache disconnects.
  */
-export function bentocacheDriver(of: BucketSource): {
+export function bentocacheDriver(of: StoreSource): {
   readonly options: Record<string, unknown>
   readonly factory: (config: { readonly prefix?: string | undefined }) => BentocacheDriver
 } {
   checkPeerVersion('bentocache')
-  const bucket = checkedBucket<string>(of, 'bentocacheDriver')
-  return { options: {}, factory: ({ prefix }) => driverOf(bucket, prefix ? `${prefix}:` : '') }
+  const stores = openStore<string>(of, { adapter: 'bentocacheDriver', separator: ':', clearsByPrefix: true })
+  return { options: {}, factory: ({ prefix }) => driverOf(stores(String(prefix || '')), '') }
 }
 
-function driverOf(bucket: AdapterBucket<string>, prefix: string): BentocacheDriver {
+/** BentoCache's namespaces are prefixes: the key `a:b` is also the key `b` of the namespace `a`. */
+function driverOf(store: Store<string>, prefix: string): BentocacheDriver {
   return {
     type: 'l2',
-    namespace: (name) => driverOf(bucket, `${prefix}${name}:`),
-    get: async (key) => (await bucket.get(prefix + key)).value,
-    pull: (key) =>
-      bucket.write(
-        [prefix + key],
-        async (opened) => (await opened.delete(prefix + key, { returnPrevious: true })).previous[0],
-      ),
+    namespace: (name) => driverOf(store, `${prefix}${name}:`),
+    get: (key) => store.get(prefix + key),
+    pull: (key) => store.pull(prefix + key),
     set: async (key, value, ttl) => {
-      await bucket.replace([prefix + key], (opened) => opened.put(prefix + key, value, lifetime(ttl)))
+      await store.set(prefix + key, value, ttl)
       return true
     },
-    delete: (key) => bucket.delete(prefix + key),
+    delete: (key) => store.delete(prefix + key),
     deleteMany: async (keys) => {
-      await bucket.deleteMany(keys.map((key) => prefix + key))
+      await store.deleteMany(keys.map((key) => prefix + key))
       return true
     },
     clear: async () => {
-      await bucket.clear(prefix)
+      await store.clear(prefix)
     },
     disconnect: async () => {},
   }

@@ -19,12 +19,18 @@ export interface BucketNeeds {
   readonly isLimiter?: boolean
   /** Why a cache is unsuitable. The error message puts it after "because". */
   readonly whyNoCache?: string
+  /** Whether the adapter would also have accepted a cache. */
+  readonly acceptsCache?: boolean
 }
 
 /** Recognizes a cache by its methods, so that an application's wrapper counts as one too. */
 export function isCache(store: unknown): store is Cache<unknown> {
   const { getOrSet, namespace } = Object(store) as Partial<Cache<unknown>>
   return typeof getOrSet === 'function' && typeof namespace === 'function'
+}
+
+export function isThenable<T>(source: T | PromiseLike<T>): source is PromiseLike<T> {
+  return typeof (source as Partial<PromiseLike<T>> | undefined)?.then === 'function'
 }
 
 /** Throws `option-invalid` for an unsuitable bucket. If a promise yields one, every call fails that way. */
@@ -34,20 +40,22 @@ export function checkedBucket<T>(
   needs: BucketNeeds = {},
 ): AdapterBucket<T> {
   const check = (bucket: Bucket<unknown>) => checkBucket<T>(bucket, adapter, needs)
-  const isPromise = typeof (source as Partial<PromiseLike<unknown>> | undefined)?.then === 'function'
-  const checked = isPromise ? Promise.resolve(source).then(check) : check(source as Bucket<unknown>)
+  const checked = isThenable(source) ? Promise.resolve(source).then(check) : check(source)
   return new AdapterBucket(checked, adapter, !needs.isLimiter)
 }
 
 function checkBucket<T>(bucket: Bucket<unknown>, adapter: string, needs: BucketNeeds): Bucket<T> {
-  const { isLimiter, whyNoCache } = needs
+  const { isLimiter, whyNoCache, acceptsCache } = needs
   if (isCache(bucket)) {
     const reason = `${adapter} needs a bucket, not a cache${whyNoCache ? `, because ${whyNoCache}` : ''}`
     const error = new RingspunError('option-invalid', reason)
     throw withRemedy(error, "pass cluster.bucket(name, { conflicts: 'last-write-wins' })")
   }
   if (typeof bucket?.properties !== 'object') {
-    throw new RingspunError('option-invalid', `${adapter} takes a bucket: pass cluster.bucket(name)`)
+    const expected = acceptsCache
+      ? 'a cache or a bucket: pass cluster.cache(name) or cluster.bucket(name)'
+      : 'a bucket: pass cluster.bucket(name)'
+    throw new RingspunError('option-invalid', `${adapter} takes ${expected}`)
   }
   if (bucket.properties.conflicts !== 'last-write-wins') {
     const reason = `${adapter} needs a bucket with conflicts 'last-write-wins', and '${bucket.name}' keeps siblings`
@@ -82,7 +90,7 @@ export function boundedKey(key: string): string {
 }
 
 /** A TTL of 1,000 years or more counts as infinite. Buckets accept expiry times only up to the year 9999. */
-const endless: Millis = 1_000 * 366 * 86_400_000
+export const endless: Millis = 1_000 * 366 * 86_400_000
 
 /**
  * Converts a library's TTL into put options. Libraries express "no expiry" as a missing or infinite TTL, and

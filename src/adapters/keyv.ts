@@ -1,11 +1,13 @@
-// The `ringspun/keyv` entry point, which makes a bucket the store of Keyv 5 or 6, and thus of libraries built
-// on Keyv, such as cache-manager and cacheable.
+// The `ringspun/keyv` entry point, which makes a cache or a bucket the store of Keyv 5 or 6, and thus of
+// libraries built on Keyv, such as cache-manager and cacheable.
 
 import type { Millis } from '../base/units.js'
-import { type BucketSource, checkedBucket, lifetime } from './checked-bucket.js'
+import { type BucketSource, isCache, isThenable } from './checked-bucket.js'
+import { openStore, type StoreSource } from './open-store.js'
 import { checkPeerVersion } from './peer-versions.js'
+import type { Store } from './store.js'
 
-export type { BucketSource }
+export type { BucketSource, StoreSource }
 
 /** The store interface that Keyv calls. Keyv 6 converts its expiry timestamps to the TTLs used here. */
 export interface KeyvStore {
@@ -15,6 +17,8 @@ export interface KeyvStore {
   get(key: string): Promise<unknown>
   getMany(keys: readonly string[]): Promise<unknown[]>
   has(key: string): Promise<boolean>
+  /** Absent on a bucket. */
+  hasMany?(keys: readonly string[]): Promise<boolean[]>
   set(key: string, value: unknown, ttl?: Millis): Promise<boolean>
   setMany(
     entries: readonly { readonly key: string; readonly value: unknown; readonly ttl?: Millis | undefined }[],
@@ -22,47 +26,51 @@ export interface KeyvStore {
   delete(key: string): Promise<boolean>
   deleteMany(keys: readonly string[]): Promise<boolean>
   clear(): Promise<void>
+  /** Lists the entries of a bucket. On a cache, it fails with `option-invalid`. */
   iterator(): AsyncGenerator<[key: string, value: unknown], void>
 }
 
 /**
- * Creates a store for one Keyv instance: `new Keyv({ store: keyvStore(cluster.bucket('cache')) })`. Each
- * instance needs its own store, but the stores can share a bucket. Keys are stored as `namespace::key`, and
- * values as the strings that Keyv serializes.
+ * Creates a store for one Keyv instance: `new Keyv({ store: keyvStore(cluster.cache('keyv')) })`. Each
+ * instance needs its own store, but the stores can share a cache or a bucket. A bucket stores keys as
+ * `namespace::key`, and values as the strings that Keyv serializes.
  */
-export function keyvStore(of: BucketSource): KeyvStore {
+export function keyvStore(of: StoreSource): KeyvStore {
   checkPeerVersion('keyv')
-  const bucket = checkedBucket<unknown>(of, 'keyvStore')
-  const prefix = () => (store.namespace ? `${store.namespace}::` : '')
-  const full = (key: string) => prefix() + key
-  const store: KeyvStore = {
+  const namespaces = openStore<unknown>(of, { adapter: 'keyvStore', separator: '::' })
+  let last: { readonly namespace: string; readonly store: Store<unknown> } | undefined
+  // Keyv sets the namespace after the store has been created, and may change it.
+  const store = () => {
+    const namespace = String(keyv.namespace || '')
+    if (last?.namespace !== namespace) last = { namespace, store: namespaces(namespace) }
+    return last.store
+  }
+  const keyv: KeyvStore = {
     namespace: undefined,
     // Keyv 5 has an iterator only for the dialects that it knows.
     opts: { dialect: 'redis', url: '' },
-    get: async (key) => (await bucket.get(full(key))).value,
-    getMany: async (keys) => (await bucket.getMany(keys.map(full))).map(({ value }) => value),
-    has: (key) => bucket.has(full(key)),
+    // Keyv 6 recognizes a store by its `async` methods.
+    get: async (key) => store().get(String(key)),
+    getMany: async (keys) => store().getMany(keys.map(String)),
+    has: async (key) => store().has(String(key)),
     set: async (key, value, ttl) => {
-      const stored = full(key)
-      await bucket.replace([stored], (opened) => opened.put(stored, value, lifetime(ttl)))
+      await store().set(String(key), value, ttl)
       return true
     },
     setMany: async (entries) => {
-      const puts = entries.map(({ key, value, ttl }) => [full(key), value, lifetime(ttl)] as const)
-      const keys = puts.map(([key]) => key)
-      await bucket.replace(keys, (opened) => opened.putMany(puts))
+      await store().setMany(entries.map(({ key, value, ttl }) => ({ key: String(key), value, ttl })))
       return entries.map(() => true)
     },
-    delete: (key) => bucket.delete(full(key)),
-    deleteMany: async (keys) => bucket.deleteMany(keys.map(full)),
+    delete: async (key) => store().delete(String(key)),
+    deleteMany: async (keys) => store().deleteMany(keys.map(String)),
     clear: async () => {
-      await bucket.clear(prefix())
+      await store().clear('')
     },
     async *iterator() {
-      const scope = { prefix: prefix() }
-      const entries = await bucket.read(scope, (opened) => opened.entries({ ...scope, keyType: 'text' }))
-      for await (const { key, values } of entries) yield [key.slice(scope.prefix.length), values.at(-1)]
+      yield* await store().entries()
     },
   }
-  return store
+  // Without this method, Keyv 6 keeps the namespace to itself, and clears it with a listing.
+  if (isCache(of) || isThenable(of)) keyv.hasMany = async (keys) => Promise.all(keys.map(keyv.has))
+  return keyv
 }

@@ -1,11 +1,11 @@
-// The `ringspun/unstorage` entry point, which makes a bucket a driver for unstorage, and thus for Nitro's
-// storage and caches.
+// The `ringspun/unstorage` entry point, which makes a cache or a bucket a driver for unstorage, and thus for
+// Nitro's storage and caches.
 
-import type { PutOptions } from '../client/api/api.js'
-import { type BucketSource, checkedBucket } from './checked-bucket.js'
+import type { BucketSource } from './checked-bucket.js'
+import { openStore, type StoreSource } from './open-store.js'
 import { checkPeerVersion } from './peer-versions.js'
 
-export type { BucketSource }
+export type { BucketSource, StoreSource }
 
 /** Options for storing an item. */
 export interface SetOptions {
@@ -26,50 +26,43 @@ export interface UnstorageDriver {
   setItem(key: string, value: string, options?: SetOptions): Promise<void>
   setItemRaw(key: string, value: string | object, options?: SetOptions): Promise<void>
   removeItem(key: string): Promise<void>
+  /** Lists the keys of a bucket. On a cache, it fails with `option-invalid`. */
   getKeys(base: string | undefined): Promise<string[]>
   clear(base: string | undefined): Promise<void>
 }
 
+const library = { adapter: 'unstorageDriver', separator: ':', clearsByPrefix: true, isStorage: true }
+
 /**
- * Creates a driver: `createStorage({ driver: unstorageDriver(cluster.bucket('storage')) })`. Strings are
- * stored as strings, and raw items as bytes or plain data. As with other drivers, the `ttl` option of
+ * Creates a driver: `createStorage({ driver: unstorageDriver(cluster.cache('pages')) })`. A bucket stores
+ * strings as strings, and raw items as bytes or plain data. As with other drivers, the `ttl` option of
  * `setItem` is in seconds.
  */
-export function unstorageDriver(of: BucketSource): UnstorageDriver {
+export function unstorageDriver(of: StoreSource): UnstorageDriver {
   checkPeerVersion('unstorage')
-  const bucket = checkedBucket<string | object>(of, 'unstorageDriver')
-  const get = async (key: string) => (await bucket.get(key)).value ?? null
+  const store = openStore<string | object>(of, library)('')
+  const get = async (key: string) => (await store.get(key)) ?? null
   const set = async (key: string, value: string | object, options?: SetOptions) => {
-    await bucket.write([key], (opened) => opened.put(key, value, expiryOf(options)))
+    await store.set(key, value, options?.ttl ? options.ttl * 1000 : undefined)
   }
   return {
     name: 'ringspun',
-    hasItem: (key) => bucket.has(key),
+    hasItem: (key) => store.has(key),
     getItem: get,
     getItems: async (items) => {
-      const results = await bucket.getMany(items.map(({ key }) => key))
-      return items.map(({ key }, index) => ({ key, value: results[index]?.value ?? null }))
+      const values = await store.getMany(items.map(({ key }) => key))
+      return items.map(({ key }, index) => ({ key, value: values[index] ?? null }))
     },
     getItemRaw: get,
     setItem: set,
     setItemRaw: set,
     removeItem: async (key) => {
-      await bucket.delete(key)
+      await store.delete(key)
     },
-    getKeys: async (base) => {
-      const keys: string[] = []
-      // unstorage ends a base with a colon, and passes none to mean all keys.
-      const prefix = base ?? ''
-      const listed = await bucket.read({ prefix }, (opened) => opened.keys({ prefix, keyType: 'text' }))
-      for await (const key of listed) keys.push(key)
-      return keys
-    },
+    // unstorage ends a base with a colon, and passes none to mean all keys.
+    getKeys: (base) => store.keys(base ?? ''),
     clear: async (base) => {
-      await bucket.clear(base ?? '')
+      await store.clear(base ?? '')
     },
   }
-}
-
-function expiryOf(options: SetOptions | undefined): PutOptions {
-  return options?.ttl ? { ttl: options.ttl * 1000 } : {}
 }

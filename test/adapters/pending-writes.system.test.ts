@@ -175,11 +175,9 @@ test('Keyv accepts a ttl that is a string, and a negative ttl expires the key', 
 test('a rate limiter passes an outage on to its library without a warning', async () => {
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   onTestFinished(() => warn.mockRestore())
-  const counts = checkedBucket(
-    { name: 'hits', properties: { conflicts: 'last-write-wins' } },
-    'limiter',
-    true,
-  )
+  const counts = checkedBucket({ name: 'hits', properties: { conflicts: 'last-write-wins' } }, 'limiter', {
+    isLimiter: true,
+  })
   for (const code of ['unavailable', 'value-invalid']) {
     const write = counts.write(['ann'], () => Promise.reject(new RingspunError(code, 'the write failed')))
     await expect(write).rejects.toMatchObject({ code })

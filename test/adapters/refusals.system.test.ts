@@ -1,4 +1,5 @@
-// Creating an adapter fails for anything that is not a bucket, and for a bucket that keeps siblings.
+// Creating an adapter fails for a bucket that keeps siblings, and for anything that is not a bucket, unless it
+// is a cache and the adapter accepts one.
 
 import { expect, test } from 'vitest'
 import { bentocacheDriver } from '../../dist/adapters/bentocache.js'
@@ -24,11 +25,17 @@ const adapters = {
   unstorageDriver,
 }
 
-test('every adapter requires a last-write-wins bucket', async () => {
+test('every adapter refuses a bucket that keeps siblings, and arguments of other types', async () => {
   const cluster = await openSmall()
   for (const adapter of Object.values(adapters))
-    for (const wrong of [undefined, 'users', cluster, cluster.cache('users'), cluster.bucket('siblings')])
+    for (const wrong of [undefined, 'users', cluster, cluster.bucket('siblings')])
       await expectRefused(() => adapter(wrong as never), 'option-invalid')
+})
+
+test('the adapters for Next.js, sessions and undici refuse a cache', async () => {
+  const cache = (await openSmall()).cache('users')
+  for (const adapter of [nextCacheHandler, nextIncrementalCacheHandler, sessionStore, undiciStore])
+    await expectRefused(() => adapter(cache as never), 'option-invalid')
 })
 
 test('rate limiters refuse a cache, and a promise of one, with the reason', async () => {

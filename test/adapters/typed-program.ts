@@ -3,7 +3,7 @@
 import { connect } from '@nats-io/transport-node'
 import { bentostore } from 'bentocache'
 import Keyv from 'keyv'
-import { type Bucket, Cluster } from 'ringspun'
+import { type Bucket, type Cache, Cluster } from 'ringspun'
 import { bentocacheDriver } from 'ringspun/bentocache'
 import { jetstream } from 'ringspun/jetstream'
 import { keyvStore } from 'ringspun/keyv'
@@ -18,6 +18,14 @@ export function use(bucket: Bucket<unknown>, texts: Bucket<string>) {
     bentostore().useL2Layer(bentocacheDriver(texts)),
     createStorage({ driver: unstorageDriver(bucket) }),
     interceptors.cache({ store: undiciStore(bucket) }),
+  ]
+}
+
+export function useCaches(cluster: Cluster, strings: Cache<string>, opening: Promise<Cluster>) {
+  return [
+    new Keyv({ store: keyvStore(cluster.cache('keyv')) }),
+    bentostore().useL2Layer(bentocacheDriver(strings)),
+    createStorage({ driver: unstorageDriver(opening.then((opened) => opened.cache('pages'))) }),
   ]
 }
 

@@ -12,13 +12,17 @@ const cluster = await Cluster.open({ ...small, conflicts: 'last-write-wins' })
 afterAll(() => cluster.close())
 let storages = 0
 
-function open() {
-  const bucket = cluster.bucket(`storage-${++storages}`)
-  return { bucket, storage: createStorage({ driver: unstorageDriver(bucket) }) }
+const kinds = ['bucket', 'cache'] as const
+
+function open(kind: (typeof kinds)[number] = 'bucket') {
+  const name = `storage-${++storages}`
+  const bucket = cluster.bucket(name)
+  const driver = unstorageDriver(kind === 'bucket' ? bucket : cluster.cache(name))
+  return { bucket, driver, storage: createStorage({ driver }) }
 }
 
-test('items of every type round-trip', async () => {
-  const { storage, bucket } = open()
+test.each(kinds)('items of every type round-trip in a %s', async (kind) => {
+  const { storage, bucket } = open(kind)
   expect(await storage.getItem('user:ann')).toBe(null)
   await storage.setItem('user:ann', { city: 'Oslo' })
   await storage.setItem('count', 0)
@@ -32,7 +36,7 @@ test('items of every type round-trip', async () => {
   ])
   expect(await storage.hasItem('user:bob')).toBe(true)
   // Other programs see the string that unstorage serialized.
-  expect((await bucket.get('user:ann')).value).toBe('{"city":"Oslo"}')
+  if (kind === 'bucket') expect((await bucket.get('user:ann')).value).toBe('{"city":"Oslo"}')
   const bytes = new Uint8Array([0, 200, 255])
   await storage.setItemRaw('image', bytes)
   expect(new Uint8Array((await storage.getItemRaw('image')) as Uint8Array)).toEqual(bytes)
@@ -51,8 +55,21 @@ test('listing or clearing a base affects only the keys under it', async () => {
   expect(await storage.getKeys()).toEqual([])
 })
 
-test('a ttl is in seconds', async () => {
-  const { storage } = open()
+test.each(kinds)('clearing a base in a %s removes only the keys under it', async (kind) => {
+  const { storage, driver } = open(kind)
+  const keys = ['a:1', 'a:b:2', 'ab:3', 'c']
+  const present = () => Promise.all(keys.map((key) => storage.hasItem(key)))
+  for (const key of keys) await storage.setItem(key, 'x')
+  await driver.clear('a:b:')
+  expect(await present()).toEqual([true, false, true, true])
+  await driver.clear('a:')
+  expect(await present()).toEqual([false, false, true, true])
+  await storage.clear()
+  expect(await present()).toEqual([false, false, false, false])
+})
+
+test.each(kinds)('a ttl in a %s is in seconds', async (kind) => {
+  const { storage } = open(kind)
   await storage.setItem('key', 'x', { ttl: 3_600 })
   // Real time passes too, so leave a minute for it.
   clock.advance(3_540_000)

@@ -120,7 +120,7 @@ const helperTypes = namesIn(`
   UntypedCache Answer BentocacheDriver BucketSource Durations ExpressRateLimitStore FastifyRateLimitStore
   Headers Hits Item JobCluster KeyvStore NatsConnection NextCacheEntry NextCacheHandler
   NextIncrementalCacheHandler NoConnection RateLimiterBatch RateLimiterClient SessionStore SetOptions
-  UndiciCacheKey UndiciCacheValue UndiciStore UnstorageDriver`)
+  StoreSource UndiciCacheKey UndiciCacheValue UndiciStore UnstorageDriver`)
 
 /** The types with which to implement a custom home or tier. */
 const extensionTypes = namesIn(`

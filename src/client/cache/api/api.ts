@@ -200,6 +200,8 @@ export interface Hit<T> {
  */
 export interface Cache<T = unknown> {
   readonly name: string
+  /** The `ttl` option that any thread has given this cache, or `undefined` while the default applies. */
+  readonly ttl?: Millis | undefined
   /**
    * Returns the cached value, or calls the loader and caches its result. Only one loader runs per key,
    * however many threads ask. If its thread exits, another caller takes over.

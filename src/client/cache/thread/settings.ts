@@ -97,8 +97,12 @@ export class CacheSettings {
     return this.table.get(this.row, field)
   }
 
+  get givenTtl(): Millis | undefined {
+    return this.given('ttl')
+  }
+
   get ttl(): Millis {
-    return this.given('ttl') ?? defaults.ttl
+    return this.givenTtl ?? defaults.ttl
   }
 
   get stale(): Millis {
