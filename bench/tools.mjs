@@ -181,6 +181,19 @@ export async function priced(work, pids = [], settle = undefined) {
   return { ...rates, perSecond, cpu: (processorMicros(pids) - before) / count }
 }
 
+/**
+ * Returns the CPU time of this process and the given ones, in microseconds. It reads the scheduler's
+ * nanoseconds, because the ticks that `priced` reads are too coarse for a short run. Linux only.
+ */
+export function scheduledMicros(pids) {
+  const tasks = [process.pid, ...pids].flatMap((pid) =>
+    readdirSync(`/proc/${pid}/task`).map((task) =>
+      readFileSync(`/proc/${pid}/task/${task}/schedstat`, 'latin1'),
+    ),
+  )
+  return tasks.reduce((sum, text) => sum + Number.parseInt(text, 10) / 1000, 0)
+}
+
 function processorMicros(pids) {
   const { user, system } = process.cpuUsage()
   return pids.reduce((sum, pid) => {

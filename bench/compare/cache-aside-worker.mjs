@@ -1,11 +1,11 @@
 // The client process of one store in cache-aside.mjs.
 
-import { readdirSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import { Cluster } from '../../dist/ringspun.js'
 import { kinds } from '../sample-values.mjs'
 import { openRedis } from '../stores/redis.mjs'
-import { median } from '../tools.mjs'
+import { median, scheduledMicros } from '../tools.mjs'
 import { serveCalls } from '../worker-process.mjs'
 
 const capacity = 3_000
@@ -82,16 +82,6 @@ async function repeat(count, hitPercent, method = 'getOrSet') {
   await Promise.all(Array.from({ length: 4 }, caller))
 }
 
-/** Reads the scheduler's nanoseconds, because the ticks that `priced` reads are too coarse at this rate. */
-function cpuMicros() {
-  const tasks = [process.pid, ...store.pids].flatMap((pid) =>
-    readdirSync(`/proc/${pid}/task`).map((task) =>
-      readFileSync(`/proc/${pid}/task/${task}/schedstat`, 'latin1'),
-    ),
-  )
-  return tasks.reduce((sum, text) => sum + Number.parseInt(text, 10) / 1000, 0)
-}
-
 const calls = {
   async open(name, dir) {
     if (name === 'none') store = noStore
@@ -109,7 +99,7 @@ const calls = {
   },
   async run(method, hitPercent, count, rate) {
     await repeat(hotKeys, 100)
-    const [cpuBefore, loadsBefore, start] = [cpuMicros(), loads, performance.now()]
+    const [cpuBefore, loadsBefore, start] = [scheduledMicros(store.pids), loads, performance.now()]
     const micros = []
     for (let at = 0; at < count; at++) {
       const earlyMs = start + (at * 1000) / rate - performance.now()
@@ -118,7 +108,7 @@ const calls = {
       await request(hitPercent, method)
       micros.push(1000 * (performance.now() - sentAt))
     }
-    const cpu = (cpuMicros() - cpuBefore) / count
+    const cpu = (scheduledMicros(store.pids) - cpuBefore) / count
     return { cpu, p50: median(micros), hitPercent: 100 - (100 * (loads - loadsBefore)) / count }
   },
 }

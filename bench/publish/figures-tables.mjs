@@ -31,6 +31,7 @@ export const renderers = {
   documents: (results) => ({ documents: documentsTable(results) }),
   prefix: (results) => ({ prefix: prefixTable(results) }),
   'cache-aside': (results) => ({ 'cache-aside': cacheAsideTable(results) }),
+  keyv: (results) => ({ keyv: keyvTable(results) }),
   socket: (results) => ({ socket: socketTable(results) }),
   sustained: (results) =>
     Object.fromEntries(results.rows.map(({ table }) => [table, sustainedTable(results, table)])),
@@ -106,6 +107,24 @@ function cacheAsideTable({ rows, breakEven }) {
   if (breakEven.every((one) => one['break-even'] === '0%')) return table
   const ratios = breakEven.map((one) => `${one['break-even']} for a ${one.value}`).join(', and ')
   return `${table}\n\nBy interpolation, the CPU times are equal at a hit ratio of ${ratios}.`
+}
+
+function keyvTable({ rows, machine }) {
+  const stores = {
+    cache: 'Cache',
+    socket: 'Cache, through the socket',
+    bucket: 'Memory-only bucket, n = 1',
+    redis: 'Redis',
+  }
+  const table = markdown(
+    ['Behind Keyv', 'Callers', 'Hit', 'Miss', 'Set', 'Delete'],
+    rows.map((row) => [
+      stores[row.store],
+      row.callers,
+      ...[row.hit, row.miss, row.set, row.delete].map(number),
+    ]),
+  )
+  return `${table}\n\nMachine: ${machine.cpu}, ${machine.cores} cores.`
 }
 
 function socketTable(rows) {

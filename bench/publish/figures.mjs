@@ -23,6 +23,7 @@ function benchmarks(traces) {
     peers: ['--only', 'get', '--depths', '64', '--bytes', '100', '--seconds', '1.2'],
     prefix: [],
     'cache-aside': ['--only', 'memory', '--seconds', '6'],
+    keyv: [],
     socket: [],
     sustained: [],
     serial: [],

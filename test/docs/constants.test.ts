@@ -3,6 +3,7 @@
 
 import { expect, test } from 'vitest'
 import { queuesMax } from '../../dist/adapters/bullmq-status.js'
+import { prefixDepthMax } from '../../dist/adapters/cache-store.js'
 import { replicasDefault } from '../../dist/adapters/jetstream-home/stream.js'
 import { entriesMax } from '../../dist/adapters/redis-tier/invalidation-log.js'
 import { verifyEveryMs } from '../../dist/adapters/redis-tier/watcher.js'
@@ -126,6 +127,7 @@ test('every default in the API reference, other than 0, is the value in the code
 
 /** Phrases by page. Each # stands for a figure, which must equal the corresponding value. */
 const statements: Record<string, readonly (readonly [phrase: string, ...values: number[]])[]> = {
+  'docs/guides/adapters.md': [['more than # levels deep', prefixDepthMax]],
   'README.md': [
     ['exits # after its last client', linger],
     ['n = #, r = # and w = #', n, r, w],
