@@ -4,6 +4,7 @@
 //   library and as a command.
 // - Tries the adapters with the oldest and newest versions of their libraries
 //   (scripts/package/check-adapters.mjs).
+// - Runs the guides' NestJS and Nitro recipes (check-nest.mjs and check-shared-caches.mjs).
 // - On each supported major version of Node.js (scripts/package/fetch-node.mjs), runs
 //   scripts/package/consumer.mjs and the checks in test/assumptions. With --thread-tests, it also repeats
 //   the tests of how threads wake each other, the long ones only on the first and the last version.
@@ -101,6 +102,9 @@ if (isPacked) {
   )
   step('the NestJS recipe', () =>
     run('node', ['scripts/package/check-nest.mjs', packed], { timeout: 600_000 }).trim(),
+  )
+  step('a cache shared by NestJS and by Nitro processes', () =>
+    run('node', ['scripts/package/check-shared-caches.mjs', packed], { timeout: 600_000 }).trim(),
   )
   if (isInstalled) for (const line of lines) step(`Node ${line}`, () => tryLine(line, home))
 }

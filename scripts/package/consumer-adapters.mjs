@@ -1,5 +1,6 @@
-// Smoke tests for the adapters that have no single-file program in docs/guides/adapters.md: Fastify sessions,
-// Next.js, and the Redis tier and the JetStream home if their servers are installed.
+// Smoke tests for the adapters that have no single-file program in docs/guides/adapters.md: Keyv's
+// namespaces, Fastify sessions, Next.js, and the Redis tier and the JetStream home if their servers are
+// installed.
 // scripts/package/check-adapters.mjs runs it with the oldest and the newest libraries.
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -10,9 +11,11 @@ import fastifySession from '@fastify/session'
 import { connect } from '@nats-io/transport-node'
 import fastify from 'fastify'
 import * as ioredis from 'ioredis'
+import Keyv from 'keyv'
 import { createClient } from 'redis'
 import { Cluster } from 'ringspun'
 import { jetstream } from 'ringspun/jetstream'
+import { keyvStore } from 'ringspun/keyv'
 import { redisTier } from 'ringspun/redis'
 import { sessionStore } from 'ringspun/session'
 import { nextRows } from './next-rows.mjs'
@@ -28,6 +31,21 @@ async function freePort() {
   server.close()
   await once(server, 'close')
   return port
+}
+
+/** Keyv 6 decides from a store's methods how it clears a namespace. */
+async function keyvNamespaces() {
+  const cluster = await Cluster.open({ conflicts: 'last-write-wins' })
+  const stores = [cluster.cache('keyv'), cluster.bucket('keyv')]
+  const results = []
+  for (const source of [...stores, ...stores.map(async (store) => store)]) {
+    const [ann, bob] = ['ann', 'bob'].map((namespace) => new Keyv({ store: keyvStore(source), namespace }))
+    await Promise.all([ann.set('city', 'Oslo'), bob.set('city', 'Rome')])
+    await ann.clear()
+    results.push((await ann.get('city')) === undefined && (await bob.get('city')) === 'Rome')
+  }
+  await cluster.close()
+  return results.every(Boolean)
 }
 
 async function fastifySessions() {
@@ -111,6 +129,7 @@ const buckets = () =>
   })
 
 const parts = {
+  keyv: keyvNamespaces,
   '@fastify/session': fastifySessions,
   next: nextCaches,
   ioredis: tierOf(async (port) => new Redis({ port, host: '127.0.0.1' })),

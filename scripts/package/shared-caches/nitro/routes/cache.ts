@@ -1,0 +1,6 @@
+// Clears Nitro's cache.
+
+export default defineEventHandler(async () => {
+  await useStorage().clear('cache:nitro')
+  return 'cleared'
+})
