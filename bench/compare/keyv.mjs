@@ -3,7 +3,7 @@
 // has its own client process. A miss is a get, one turn of the event loop, and a set.
 //
 //     --rounds N    the number of rounds (default 5), in which the stores take turns
-//     --calls N     the calls of each kind in a round (default 2,000)
+//     --calls N     the calls of each kind in a round (default 5,000)
 //     --warm N      the calls of each kind before the first round (default 20,000)
 
 import { checkOptions, UsageError, wholeNumber } from '../arguments.mjs'
@@ -17,7 +17,7 @@ const operations = ['hit', 'miss', 'set', 'delete']
 export async function run({ options, machine }) {
   checkOptions(options, ['rounds', 'calls', 'warm'])
   const rounds = wholeNumber('rounds', options.rounds ?? 5, 1)
-  const calls = wholeNumber('calls', options.calls ?? 2_000, 1)
+  const calls = wholeNumber('calls', options.calls ?? 5_000, 1)
   const warm = wholeNumber('warm', options.warm ?? 20_000, 1)
   if (process.platform !== 'linux') throw new UsageError('this benchmark needs Linux')
   const { dir, remove } = temporaryDirectory()
