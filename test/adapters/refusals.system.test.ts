@@ -1,5 +1,5 @@
-// Creating an adapter fails for a bucket that keeps siblings, and for anything that is not a bucket, unless it
-// is a cache and the adapter accepts one.
+// Creating an adapter fails for a bucket that keeps siblings, and for anything that is not a bucket, unless
+// it is a cache and the adapter accepts one.
 
 import { expect, test } from 'vitest'
 import { bentocacheDriver } from '../../dist/adapters/bentocache.js'
