@@ -1,4 +1,4 @@
-// Runs Keyv's own store and iterator test suites against ringspun/keyv.
+// Runs Keyv's own store and iterator test suites against ringspun/keyv. A cache has no iterator.
 
 import keyvTestSuite, { keyvIteratorTests } from '@keyv/test-suite'
 import Keyv from 'keyv'
@@ -9,9 +9,15 @@ import { small } from '../client/helpers.js'
 
 const cluster = await Cluster.open({ ...small, conflicts: 'last-write-wins' })
 vitest.afterAll(() => cluster.close())
-/** The settings that docs/guides/adapters.md recommends. */
-const cache = { durability: 'memory', memory: 8 * 1024 * 1024, n: 1, r: 1, w: 1 } as const
+const memory = 8 * 1024 * 1024
 
-const store = () => keyvStore(cluster.bucket('keyv', cache))
-keyvTestSuite(vitest as never, Keyv as never, store as never)
-keyvIteratorTests(vitest as never, Keyv as never, store as never)
+vitest.describe('on a bucket', () => {
+  const store = () => keyvStore(cluster.bucket('keyv', { durability: 'memory', memory, n: 1, r: 1, w: 1 }))
+  keyvTestSuite(vitest as never, Keyv as never, store as never)
+  keyvIteratorTests(vitest as never, Keyv as never, store as never)
+})
+
+vitest.describe('on a cache', () => {
+  const store = () => keyvStore(cluster.cache('keyv', { memory }))
+  keyvTestSuite(vitest as never, Keyv as never, store as never)
+})

@@ -92,17 +92,22 @@ export class EntryChanges {
   }
 
   /** Removes an entry, and returns whether there was one. A crash cannot bring it back. */
-  remove(key: KeyInput, deadline: CallDeadline): boolean | Promise<boolean> {
+  remove(
+    key: KeyInput,
+    deadline: CallDeadline,
+    scopeSlots: readonly number[] = [],
+  ): boolean | Promise<boolean> {
     const path = this.entries.valuePath
     let existed = true
     const noteExisted = () => {
-      existed = this.entries.mayExist(key)
+      existed = this.entries.mayExist(key, scopeSlots)
       return true
     }
     const result = path.toFront(key, undefined, 0, noteExisted)
     if (result === 'stored') return existed
     const send = async (options: PutOptions) => {
-      existed = (await path.bucket.delete(key, options)).existed
+      const mayExist = this.entries.mayExist(key, scopeSlots)
+      existed = (await path.bucket.delete(key, options)).existed && mayExist
     }
     const change = { path, key, deadline, send, toFront: () => path.toFront(key, undefined, 0, noteExisted) }
     return this.removeSlowly(change, result, noteExisted).then(() => existed)

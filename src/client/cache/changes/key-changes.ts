@@ -151,12 +151,12 @@ function removeHere(
 }
 
 function removeRevoked(
-  { entries, changes }: ChangeContext,
+  { entries, changes, scopeSlots }: ChangeContext,
   { key, text }: StoredKey,
   deadline: CallDeadline,
   isRare: boolean,
 ): boolean | Promise<boolean> {
-  const existed = isRare && entries.isKnownMissing(key) ? false : changes.remove(key, deadline)
+  const existed = isRare && entries.isKnownMissing(key) ? false : changes.remove(key, deadline, scopeSlots)
   const outcome = changes.removeOutcome(text, deadline)
   return outcome === undefined ? existed : Promise.all([existed, outcome]).then(() => existed)
 }

@@ -341,9 +341,9 @@ export class Entries {
   }
 
   /** False if shared memory shows that the key has no entry, or one that has ended. */
-  mayExist(key: KeyInput): boolean {
+  mayExist(key: KeyInput, scopeSlots: readonly number[]): boolean {
     const entry = this.locate(key, this.values)
-    return entry === undefined || entry.endsAt + spareMs > cacheWall()
+    return entry === undefined || entry.stateAt(cacheWall(), this.invalidations, scopeSlots) !== 'gone'
   }
 
   /**
