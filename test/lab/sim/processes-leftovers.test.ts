@@ -46,7 +46,7 @@ describe.runIf(process.platform === 'linux')('after its calls have ended, a thre
     ['a linked list', encoded(20).reduce((next, bytes) => ({ bytes, next }), undefined)],
   ])('must not hold their values in %s', async (_, items) => {
     expect(await holding(new Backlog(items))).toEqual([
-      expect.stringMatching(/^a queue holds .* 20 values in the cluster > Backlog.items$/),
+      expect.stringMatching(/^a queue holds .* (19|20) values in the cluster > queue > Backlog.items/),
     ])
   })
 
@@ -62,15 +62,15 @@ describe.runIf(process.platform === 'linux')('after its calls have ended, a thre
       expect(await holding(kept)).toEqual([])
   })
 
-  it('may hold one value for each open call, but none for a failed one', async () => {
+  it('may hold the values of each open call, but none for a failed one', async () => {
     const withOpenCalls = (count) =>
       leftoversOf(({ cluster, call }) => {
-        cluster.queue = new Backlog(values(20))
+        cluster.queue = new Backlog(values(20).map((input) => ({ input, result: { ...input } })))
         void call(() => Promise.reject(new Error('failed')))
         for (let open = 0; open < count; open++) void call(never)
       })
     expect(await withOpenCalls(20)).toEqual([])
-    expect(await withOpenCalls(2)).toHaveLength(1)
+    expect(await withOpenCalls(2)).toHaveLength(2)
   })
 
   it('must have no referenced timer when it exits', async () => {

@@ -40,7 +40,7 @@ export function watchLeftovers(client: Client, history: History, fail: Fail): vo
     const unchecked = callsAfter(checkedUntil)
     const ended = unchecked.filter(({ endedAt }) => endedAt <= until)
     const recent = unchecked.length - ended.length
-    // Beside a long fault, a thread is rarely idle. Each of its recent calls then accounts for one value.
+    // Beside a long fault, a thread is rarely idle. Each of its recent calls accounts for a value per place.
     if (!ended.some(({ outcome }) => recent === 0 || outcome !== 'ok')) return
     checkedUntil = until
     for (const [place, count] of heldValues(reachableObjects(thread, client.cluster))) {

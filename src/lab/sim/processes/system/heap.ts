@@ -8,7 +8,7 @@ import type { Thread } from './thread.js'
 
 export interface Reached {
   readonly object: object
-  /** The class and the property through which it was reached, such as `Backlog.items`. */
+  /** The last property through which it was reached, with its class if any, such as `Backlog.items`. */
   readonly field: string
   readonly parent: Reached | undefined
 }
@@ -36,7 +36,7 @@ export function reachableObjects(thread: Thread, cluster: object): Reached[] {
     else if (type === Object || type === undefined || program.defines(type)) {
       const owner = type === Object ? undefined : (type as { name: string } | undefined)?.name
       for (const name of Object.keys(object))
-        add(Object.getOwnPropertyDescriptor(object, name)?.value, parent, owner && `${owner}.${name}`)
+        add(Object.getOwnPropertyDescriptor(object, name)?.value, parent, owner ? `${owner}.${name}` : name)
     }
   }
   return reached
