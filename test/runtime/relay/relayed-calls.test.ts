@@ -1,5 +1,8 @@
 // Tests how a socket client's cache calls are batched, ordered and encoded.
 
+import { setImmediate } from 'node:timers/promises'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import { expect, test } from 'vitest'
 import { limits } from '../../../dist/base/limits.js'
 import { declined, noBytes } from '../../../dist/runtime/relay/call-codec.js'
@@ -105,6 +108,19 @@ test('a withdrawn change leaves the backlog, and the calls around it keep their 
   for (let messages = 0; messages < 3; messages++) await deliver()
   expect(seen.map(({ text, type }) => text ?? type)).toEqual(['sent', 'b', 'd', 'relay-invalidate'])
   expect([await result, client.isAwaiting]).toEqual([{ type: 'no' }, false])
+})
+
+test('a change that has been sent does not keep its value until the holder responds', async () => {
+  setFlagsFromString('--expose-gc')
+  const { client, deliver } = connect()
+  const entry = new WeakRef(Buffer.alloc(1))
+  const deadline = { endsAt: 0, timeoutMs: 1, isElastic: false }
+  const result = client.send({ ...read('a'), type: 'change', entry: entry.deref(), deadline, scopeSlots: [] })
+  await setImmediate()
+  runInNewContext('gc')()
+  expect(entry.deref()).toBeUndefined()
+  await deliver()
+  expect(await result).toEqual({ type: 'no' })
 })
 
 test('a call that waits in the holder delays no later one', async () => {
