@@ -8,6 +8,7 @@ import { env } from 'node:process'
 
 const stale = ['a read is older than a write', 'writes take effect out of call order']
 const hasFault = (plan, kind) => plan.faults.some((fault) => fault.kind === kind)
+const isWideWith = ({ isWide, workloads }, name) => isWide && workloads.join() === name
 
 export const processBugs = [
   {
@@ -62,6 +63,44 @@ export const processBugs = [
     file: 'runtime/front/drain.js',
     of: 'FrontDrain.drainAll',
     plant: () => () => {},
+  },
+  {
+    name: 'a count misses a key',
+    near: 1_000_000,
+    uses: (plan) => isWideWith(plan, 'siblings'),
+    found: ['a count is wrong'],
+    file: 'client/bucket/range.js',
+    of: 'countOf',
+    plant:
+      (countOf) =>
+      async (...args) =>
+        Math.max(0, (await countOf(...args)) - 1),
+  },
+  {
+    name: 'a put ignores keepExpiry',
+    near: 1_000_000,
+    uses: (plan) => isWideWith(plan, 'entries'),
+    found: ['a result differs from the model'],
+    file: 'client/bucket/bucket.js',
+    of: 'ClusterBucket.put',
+    plant: (put) =>
+      function (key, value, options) {
+        return put.call(this, key, value, { ...options, keepExpiry: undefined })
+      },
+  },
+  {
+    name: 'getMany is not isolated from transactions',
+    near: 1_000_000,
+    uses: (plan) => isWideWith(plan, 'ledger'),
+    found: ['a read sees half of a transaction'],
+    file: 'client/bucket/bucket.js',
+    of: 'ClusterBucket.getMany',
+    plant: () =>
+      async function (keys, options) {
+        const results = []
+        for (const key of keys) results.push(await this.get(key, options))
+        return results
+      },
   },
 ]
 
