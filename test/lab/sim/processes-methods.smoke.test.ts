@@ -4,7 +4,7 @@
 
 import { fileURLToPath } from 'node:url'
 import { afterEach, expect, it, vi } from 'vitest'
-import { planOf, type WorkloadName } from '../../../dist/lab/sim/processes/plan.js'
+import { planOf, type Selection } from '../../../dist/lab/sim/processes/plan.js'
 import { runProcesses } from '../../../dist/lab/sim/processes/run-processes.js'
 import { loadProgram } from '../../../dist/lab/sim/processes/system/load-program.js'
 import { publicMethods } from '../../docs/public-methods.js'
@@ -75,17 +75,24 @@ function observed<T extends object>(object: T, kind: Kind, called: Set<string>):
   return new Proxy(typeof object === 'function' ? object : Object.create(object), { get })
 }
 
-/** Crowds draw evenly from all actions, so short runs without faults soon make every call. */
-function* crowdedRuns() {
-  const runs = new Map<WorkloadName, number>()
-  for (let seed = 1_000_000; ; seed++) {
-    const { load, workloads, operations } = planOf(seed)
-    const fewest = Math.min(...workloads.map((name) => runs.get(name) ?? 0))
-    if (load !== 'crowds' || workloads.length < 3 || fewest > (seed - 1_000_000) / 100) continue
-    for (const name of workloads) runs.set(name, (runs.get(name) ?? 0) + 1)
-    const crowds = operations.filter(({ shape }) => shape === 'crowd').map(({ index }) => index)
-    yield { seed, faults: new Set<number>(), operations: new Set(crowds) }
+/** These seeds together make every call. If a change of the workloads has undone that, others follow. */
+const knownSeeds = [
+  1_000_179, 1_000_424, 1_000_197, 1_000_475, 1_000_188, 1_000_598, 1_000_019, 1_000_157, 1_000_308,
+  1_000_370,
+]
+
+function* seeds() {
+  yield* knownSeeds
+  for (let seed = 2_000_000; ; seed++) {
+    const { load, workloads } = planOf(seed)
+    if (load === 'crowds' && workloads.length === 3) yield seed
   }
+}
+
+/** Crowds draw evenly from all actions, so a run of only those, without faults, is short and varied. */
+function crowdsOf(seed: number): Selection {
+  const crowds = planOf(seed).operations.filter(({ shape }) => shape === 'crowd')
+  return { faults: new Set(), operations: new Set(crowds.map(({ index }) => index)) }
 }
 
 const runsMax = 60
@@ -110,8 +117,8 @@ it.runIf(process.platform === 'linux')(
     const methods = publicMethods()
     const missing = () => methods.filter((method) => !called.has(method) && !(method in notCalled))
     let runs = 0
-    for (const { seed, ...selection } of crowdedRuns()) {
-      await runProcesses(seed, selection)
+    for (const seed of seeds()) {
+      await runProcesses(seed, crowdsOf(seed))
       if (missing().length === 0 || ++runs === runsMax) break
     }
     expect(missing()).toEqual([])

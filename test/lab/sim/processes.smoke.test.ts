@@ -27,6 +27,14 @@ const pinned = [
   90_919, 998_666_125,
   // A socket client's `set` was reported as refused, although the previous holder had applied it.
   411_816,
+  // The growing queue of one key's updates was not shed.
+  2_000_031,
+  // Beside a clear, an earlier update beat a later delete.
+  3_000_222,
+  // After a lower n and a change to siblings, an overwritten value returned.
+  3_000_230,
+  // A socket client's contended transaction outlasted its timeout beside a paused holder.
+  3_084_803,
   // A socket client kept the values of failed changes that it had sent to a hung holder.
   1_000_201,
   // Updates that wrote nothing prolonged the timeout of calls for other keys.

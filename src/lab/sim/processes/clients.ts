@@ -1,6 +1,6 @@
 // The application processes of a run. Each has a slot, in which a new process takes its place after it has
-// closed the cluster or was killed. If the cluster is not shared, the first client owns it, and the others are
-// threads of the same process.
+// closed the cluster or was killed. If the cluster is not shared, the first client owns it, and the others
+// are threads of the same process.
 
 import type { AnyCluster, ClusterHandle } from '../../../client/api/api.js'
 import type { Client, History } from './history.js'

@@ -60,7 +60,7 @@ export type Shape = 'chain' | 'pipeline' | 'burst' | 'sweep' | 'crowd' | 'arriva
 
 /**
  * What a run adds to its short operations: `long` chains, pipelines and bursts, `crowds` just before a
- * fault starts and ends, or `arrivals` that exceed the capacity of a queue. Only wide seeds have the last two.
+ * fault starts and ends, or `arrivals` that exceed the capacity of a queue. Narrow seeds have only the first.
  */
 export type Load = 'long' | 'crowds' | 'arrivals'
 export const loads = weighted<Load>([
@@ -170,7 +170,7 @@ function evenly<Name extends string>(weights: Record<Name, number>): Record<Name
   return Object.fromEntries(Object.keys(weights).map((name) => [name, 1])) as Record<Name, number>
 }
 
-/** Two of three seeds from a million on are wide. Tests pin seeds of both kinds, so this rule is permanent. */
+/** Two of three seeds from a million on are wide. Tests pin seeds, so this rule is permanent. */
 export function isWideSeed(seed: number): boolean {
   return seed >= 1_000_000 && seed % 3 !== 1
 }
@@ -317,7 +317,8 @@ function operationsOf(random: Random, plan: Setting): Operation[] {
     for (let left = 1 + randomBelow(random, 3), at = near(); left > 0; left--, at += 60 * random())
       add('storm', at, 'sweep', plan.keys, 0.3)
   }
-  if (isLong) for (let count = randomBelow(random, plan.isWide ? 3 : 4); count > 0; count--) addLong('storm', near())
+  if (isLong)
+    for (let count = randomBelow(random, plan.isWide ? 3 : 4); count > 0; count--) addLong('storm', near())
   else all.push(...(plan.load === 'crowds' ? crowdsOf(random, plan, larger) : arrivalsOf(random, plan)))
   const inOrder = all.sort((a, b) => Number(b.phase === 'storm') - Number(a.phase === 'storm') || a.at - b.at)
   return inOrder.map((operation, index) => ({ ...operation, index }))

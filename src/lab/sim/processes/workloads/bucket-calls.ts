@@ -12,7 +12,7 @@ import { createValue, idOf, partnerOf, type Step, type Value, type WorkloadConte
 export interface BucketFacts {
   /** The IDs of the values that a write has read, and whose context it has passed. */
   readonly covered: Map<Call, readonly number[]>
-  /** What a write has reported about the value before it. `previous` is set if it has asked for that value. */
+  /** What a write has reported about the value before it. `previous` needs `returnPrevious`. */
   readonly reports: Map<Call, { readonly existed: boolean; readonly previous: readonly number[] | undefined }>
   readonly ttls: Map<Call, Millis>
 }

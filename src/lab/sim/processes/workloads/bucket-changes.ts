@@ -25,7 +25,7 @@ const otherProperties: readonly Partial<BucketProperties>[] = [
   { durability: 'disk' },
   { clockEntries: 20 },
 ]
-/** The nodes start to remove their surplus copies ten seconds after a bucket has been copied for a lower n. */
+/** The nodes sweep their surplus copies ten seconds after a bucket has been copied for a lower n. */
 const leftoversMs: Millis = 13_000
 
 export class BucketChanges {

@@ -136,7 +136,7 @@ export class BucketWorkload implements Workload {
       : []
   }
 
-  /** Keeps a few writes of the step's key queued while the whole bucket changes, and reads the key after each. */
+  /** Writes the step's key in rounds of un-awaited calls while the whole bucket changes. */
   private async writeBeside(step: Step, change: Promise<unknown>): Promise<void> {
     const { client, random } = step
     const names = ['put', 'delete', this.mode === 'changing' ? 'replace' : 'update'] as const
@@ -220,7 +220,7 @@ export class BucketWorkload implements Workload {
       const isBlind = write.writes === nothing || mode === 'last-write-wins'
       return isBlind ? precedes(put, write) && history.isCalm(write) : covers(write, put)
     }
-    // An update replaces all the siblings that were merged for it, and a later mode may hide any but the last.
+    // An update replaces all the siblings that were merged for it, and a change of mode may hide some.
     const mayRemove = (write: Call, put: Call) =>
       write.writes === nothing || /update$/i.test(write.name) || this.mode === 'changing'
         ? !precedes(write, put)

@@ -24,7 +24,7 @@ const mediumMs: Millis = 2_000
 const timeoutsMs: readonly (Millis | undefined)[] = [undefined, 100, longMs]
 const wideTimeoutsMs = [...timeoutsMs, mediumMs]
 const timeoutCodes = ['expired', 'overloaded', 'deadline']
-/** An explanation asks all nodes before and after its call, even if they hang, and waits for late responses. */
+/** An explanation asks all nodes before and after its call, even hung ones, and awaits late responses. */
 const explainMsMax: Millis = 1_300
 /** An abort may find its call queued, in flight, or waiting for a node that hangs. */
 const abortsMs: readonly Millis[] = [0.3, 3, 30, 1_000]

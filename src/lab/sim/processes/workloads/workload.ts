@@ -45,7 +45,7 @@ export interface WorkloadContext {
 }
 
 const rationMs: Millis = 8_000
-/** The bound of a call that concerns a whole bucket: the minute of `count` and `clear`, and one more request. */
+/** The bound of a call for a whole bucket: the minute of `count` and `clear`, and one more request. */
 export const wholeBucketMsMax: Millis = 65_000
 
 /** Returns the first action and a random subset of the others, each repeated by its weight. */
