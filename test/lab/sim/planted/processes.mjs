@@ -66,7 +66,7 @@ export const processBugs = [
   },
   {
     name: 'a count misses a key',
-    near: 1_000_000,
+    near: 1_000_001,
     uses: (plan) => isWideWith(plan, 'siblings'),
     found: ['a count is wrong'],
     file: 'client/bucket/range.js',
@@ -78,7 +78,7 @@ export const processBugs = [
   },
   {
     name: 'a put ignores keepExpiry',
-    near: 1_000_000,
+    near: 1_000_107,
     uses: (plan) => isWideWith(plan, 'entries'),
     found: ['a result differs from the model'],
     file: 'client/bucket/bucket.js',
@@ -90,7 +90,7 @@ export const processBugs = [
   },
   {
     name: 'getMany is not isolated from transactions',
-    near: 1_000_000,
+    near: 1_000_041,
     uses: (plan) => isWideWith(plan, 'ledger'),
     found: ['a read sees half of a transaction'],
     file: 'client/bucket/bucket.js',
