@@ -11,7 +11,7 @@ import { checkCache } from '../../../dist/lab/sim/processes/workloads/cache-chec
 import { createValue } from '../../../dist/lab/sim/processes/workloads/workload.js'
 
 const key = 'key-0'
-const [ann, bob] = [0, 1].map(() => ({ thread: { process: {} } }))
+const [ann, bob] = [0, 1].map(() => ({ thread: {} }))
 
 function call(client, name, start, end, more = {}) {
   const times = { start, end, startedAt: start, endedAt: end }
@@ -180,6 +180,13 @@ describe('a tier', () => {
     ])
   })
 
+  it('may have the value of a set that was passed only until that set returns', () => {
+    const tier = { writes: [[1, 1, 1_200]] }
+    const calls = (at) => [set(1, 1, 1_300), remove(true, 2, 1_100), read('readTier', 1, at)]
+    expect(broken(calls(1_250), { tier })).toEqual([])
+    expect(broken(calls(1_301), { tier })).toEqual(['writes take effect out of call order'])
+  })
+
   it('must keep a set that its thread has called after an invalidation', () => {
     const calls = (client) => [invalidate('invalidate', 1, 4, { client }), set(1, 2, 3)]
     expect(broken(calls(ann), { tier: { final: 1 } })).toEqual([])
@@ -198,10 +205,9 @@ describe('a tier', () => {
     expect(broken(calls(100), { tier: { behindMs: 500, final: 2 } })).toEqual([])
     expect(broken(calls(2_000), { tier: { behindMs: 500, final: 2 } })).toEqual(tierLoses)
     const tier = { behindMs: 500, final: 1 }
-    expect(broken(calls(100), { tier })).toEqual(tierLoses)
-    expect(
-      broken(calls(100), { tier, faults: [{ kind: 'kill-client', from: 200, until: 300, client: ann }] }),
-    ).toEqual([])
+    const close = call(ann, 'close', 200, 300, { space: 'cluster' })
+    expect(broken([...calls(100), close], { tier })).toEqual(tierLoses)
+    expect(broken(calls(100), { tier })).toEqual([])
   })
 
   it('must not hold up a set with the writes that follow its own', () => {

@@ -10,7 +10,15 @@ import { type CacheFacts, isChange, loaderFailure, loaderMsMax } from './cache/f
 import { everyKey } from './cache/key-layout.js'
 import { oversizedBytes } from './cache/recorder.js'
 import { checkExisted, checkStats, checkUnstored } from './cache/result-checks.js'
-import { checkTier, checkTierWaits, isUnordered, orderOf, tierMsOfLoad } from './cache/tier-checks.js'
+import {
+  checkTier,
+  checkTierWaits,
+  isUnordered,
+  tierMsOfLoad,
+  withOtherHost,
+  withoutLateReads,
+  withPassing,
+} from './cache/tier-checks.js'
 import { checkRegister, precedes } from './register.js'
 import type { WorkloadContext } from './workload.js'
 
@@ -36,12 +44,13 @@ export function checkCache(context: WorkloadContext, facts: CacheFacts): void {
   const hasRoom = bytesAtMost(byKey, facts) < facts.roomBytes
   const losses = history.disturbances.filter((each) => mayLoseEntries(each, context, facts, clears))
   const collisionsOf = findCollisions(context, facts)
-  const inOrder = orderOf(history, facts)
   const slowMs = calmMsMax + 3 * tierMsOfLoad(facts.tier)
   for (const [key, own] of byKey) {
     const invalidations = facts.layout.groupsOf(key).flatMap(removals)
-    const calls = [...own, ...invalidations].sort((a, b) => a.start - b.start).map(inOrder)
-    checkOrder(calls, context, facts)
+    const recorded = [...own, ...invalidations].sort((a, b) => a.start - b.start)
+    const ordered = withOtherHost(recorded, history, facts)
+    const calls = withPassing(ordered, facts)
+    checkOrder(withoutLateReads(ordered, history, facts), context, facts)
     checkExpiry(own, context, facts)
     if (hasRoom) checkRetention([...calls, ...collisionsOf(key)], losses, context, facts)
     checkSingleFlight(calls, hasRoom, context, facts)
@@ -236,7 +245,9 @@ function checkSingleFlight(
     // A value that fits may be evicted before the waiting call has read it.
     const isShared = hasRoom || bytes.get(first.writes ?? nothing) === oversizedBytes
     if (!overlaps && !(hasWaited && isShared && caller.name !== 'reload')) continue
-    const since = overlaps || load.caller.start < caller.start ? load.caller : caller
+    // A memoized call keeps the token that it has read, and loads with different tokens do not wait.
+    const hasOlderStart = caller.start < load.caller.start && (!overlaps || caller.name === 'cached')
+    const since = hasOlderStart ? caller : load.caller
     if (history.during(since.startedAt, second.startedAt).length > 0) continue
     const mayRevoke = ({ start, end, outcome }: Call) =>
       start < second.start && (end > since.start || outcome !== 'ok')

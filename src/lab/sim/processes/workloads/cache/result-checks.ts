@@ -26,7 +26,7 @@ export function checkExisted(
   for (const call of calls) {
     if (facts.existed.get(call) !== true || !history.isCalm(call)) continue
     const isDelete = call.name === 'delete'
-    // An invalidated entry takes space until it expires, and a `delete` still reports it.
+    // An invalidated entry takes space until it expires, and earlier releases let a `delete` report it.
     const before = removals.filter((removal) =>
       isDelete
         ? removal.name === 'delete' && removal !== call && precedes(removal, call) && history.isCalm(removal)

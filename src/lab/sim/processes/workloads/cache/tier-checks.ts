@@ -9,7 +9,7 @@ import { type Call, type Client, type History, nothing } from '../../history.js'
 import { precedes } from '../register.js'
 import { idOf, type WorkloadContext } from '../workload.js'
 import { type CacheFacts, isChange } from './facts.js'
-import type { SimulatedTier, TierWrite } from './simulated-tier.js'
+import { type SimulatedTier, type TierWrite, tierFailure } from './simulated-tier.js'
 
 const count = declareConditions(
   'a change waited behind a tier',
@@ -37,30 +37,63 @@ function isSlow({ sentAt, answeredAt }: TierWrite): boolean {
   return answeredAt - sentAt >= turnMs
 }
 
-/** Whether `orderOf` has taken the call out of its thread's order. */
-export function isUnordered(call: Call): boolean {
+/** A copy of a change that has a client of its own, so that it is outside the order of its thread's calls. */
+type Unordered = Call & { readonly isUnordered: true }
+
+function unordered(call: Call): Unordered {
+  return { ...call, client: { ...call.client }, isUnordered: true }
+}
+
+export function isUnordered(call: Call): call is Unordered {
   return 'isUnordered' in call
 }
 
-/**
- * Returns a function that gives a call as the checks of order must see it. A change gets a client of its own
- * if it is outside the order of its thread's calls: the other host has made it, or a slow call of the tier
- * has let later changes pass.
- */
-export function orderOf(history: History, { tier, foreign }: CacheFacts): (call: Call) => Call {
+/** A change of the other host is not ordered with the calls of the process that has recorded it. */
+export function withOtherHost(calls: readonly Call[], history: History, { foreign }: CacheFacts): Call[] {
+  return calls.map((call) => {
+    if (!foreign.has(call)) return call
+    // A process that is paused or has lost its holder learns of the change later, or never.
+    const isKnown = history.during(call.startedAt, Number.POSITIVE_INFINITY).length === 0
+    return unordered(isKnown ? call : { ...call, outcome: 'indeterminate' })
+  })
+}
+
+/** A change that later ones have passed may leave its key without a value, whatever the call order. */
+export function withPassing(calls: readonly Call[], { tier }: CacheFacts): readonly Call[] {
   const slow = tier?.writes.filter(isSlow) ?? []
-  const apart = (call: Call) => ({ ...call, client: { ...call.client }, isUnordered: true })
-  const seen = new Map<Call, Call>()
-  const convert = (call: Call): Call => {
-    // A process that is paused or has lost its holder learns of the other host's change later, or never.
-    if (foreign.has(call) && history.during(call.startedAt, Number.POSITIVE_INFINITY).length > 0)
-      return { ...apart(call), outcome: 'indeterminate' }
-    const isPassed = ({ client, key = call.key, sentAt }: TierWrite) =>
-      client === call.client && key === call.key && sentAt >= call.startedAt && sentAt <= call.endedAt
-    return foreign.has(call) || slow.some(isPassed) ? apart(call) : call
-  }
-  return (call) =>
-    tier !== undefined && isChange(call) ? getOrInsert(seen, call, () => convert(call)) : call
+  if (slow.length === 0) return calls
+  const mayBePassed = (call: Call) =>
+    slow.some(
+      ({ client, key = call.key, sentAt }) =>
+        client === call.client && key === call.key && sentAt >= call.startedAt && sentAt <= call.endedAt,
+    )
+  return calls.map((call) => (isChange(call) && mayBePassed(call) ? unordered(call) : call))
+}
+
+/**
+ * A write that the tier answers more than a second after its call may have been passed. Its value can then be
+ * read until the cache has removed or replaced it. Returns the calls without those reads.
+ */
+export function withoutLateReads(
+  calls: readonly Call[],
+  history: History,
+  { tier }: CacheFacts,
+): readonly Call[] {
+  if (tier === undefined) return calls
+  const sources = new Map(calls.filter(({ writes }) => writes).map((call) => [call.writes, call]))
+  const answers = new Map(
+    tier.writes.filter(({ id }) => sources.has(id)).map((each) => [each.id, each.answeredAt]),
+  )
+  return calls.filter((read) => {
+    const source = sources.get(read.found?.[0])
+    const answeredAt = answers.get(source?.writes ?? nothing) ?? 0
+    if (source === undefined || answeredAt < source.startedAt + turnMs) return true
+    // A later `set` that is in the tier by then writes its value again, instead of a removal.
+    const repairs = ({ name, client, start, end }: Call) =>
+      name === 'set' && client === source.client && start < source.end && end > read.start
+    if (tier.profile.behindMs === undefined) return read.start > source.end && !calls.some(repairs)
+    return read.startedAt > answeredAt + flushMsMax(tier) && history.isCalm(read)
+  })
 }
 
 /** `calls` are those of one key, with its invalidations. */
@@ -99,45 +132,48 @@ function isEarlier(other: Call, set: Call): boolean {
   return precedes(other, set) || (isOwnInvalidation && other.start < set.start)
 }
 
-/** A process that is killed loses its buffer. */
-function hasFlushed({ thread }: Client, { disturbances }: History): boolean {
-  return !disturbances.some(
-    ({ kind, client }) => kind === 'kill-client' && client?.thread.process === thread.process,
-  )
+/** A process that exits without `close` loses its buffer. */
+function hasFlushed(client: Client, { calls }: History): boolean {
+  return calls.some((call) => call.name === 'close' && call.client === client && call.outcome === 'ok')
 }
 
 /** Once the tier has stored its value, a `set` must not sit out a write that was sent only after that. */
 export function checkTierWaits({ history, space, fail }: WorkloadContext, { tier }: CacheFacts): void {
   if (tier === undefined) return
-  const changes = history.calls.filter((call) => call.space === space && isChange(call))
-  const sets = new Map(changes.filter(({ writes }) => writes !== nothing).map((call) => [call.writes, call]))
+  const sets = new Map<number | undefined, Call>()
+  for (const call of history.calls)
+    if (call.space === space && call.name === 'set') sets.set(call.writes, call)
   const byKey = new Map<string | undefined, TierWrite[]>()
-  for (const write of tier.writes) {
-    if (!Number.isFinite(write.answeredAt)) count(history, 'a tier never responded')
-    if (sets.has(write.id)) getOrInsert(byKey, write.key, () => []).push(write)
-  }
-  for (const writes of byKey.values())
-    for (const own of writes) {
-      const set = sets.get(own.id) as Call
-      if (tier.profile.behindMs !== undefined) {
-        count(history, 'a write-behind tier received a value')
-        continue
-      }
-      if (set.error !== undefined && set.error.code === undefined) count(history, 'a tier failed a change')
-      const others = writes.filter((other) => other !== own && other.client === own.client)
-      const ahead = others.filter(
-        ({ sentAt, answeredAt }) => sentAt <= own.sentAt && answeredAt > set.startedAt,
-      )
-      if (ahead.length > 0 && own.sentAt > set.startedAt) count(history, 'a change waited behind a tier')
-      if (ahead.some(({ answeredAt }) => answeredAt > own.sentAt))
-        count(history, 'a change passed a slow call of a tier')
-      const later = others.find((other) => isSlow(other) && other.sentAt > own.answeredAt)
-      if (
-        later !== undefined &&
-        set.outcome !== 'open' &&
-        set.endedAt >= later.answeredAt &&
-        history.isCalm(set)
-      )
-        fail('a change waits for a later one', set, sets.get(later.id) as Call)
+  for (const write of tier.writes) getOrInsert(byKey, write.key, () => []).push(write)
+  for (const own of tier.writes) {
+    if (!Number.isFinite(own.answeredAt)) count(history, 'a tier never responded')
+    const set = sets.get(own.id)
+    if (set === undefined) continue
+    if (tier.profile.behindMs !== undefined) {
+      count(history, 'a write-behind tier received a value')
+      continue
     }
+    const others = byKey.get(own.key)?.filter((other) => other !== own) ?? []
+    const isOtherSet = ({ id, client }: TierWrite) => sets.has(id) && id !== own.id && client === own.client
+    countWaits(history, set, own, others.filter(isOtherSet))
+    const meanwhile = others.filter(
+      ({ sentAt, answeredAt }) => sentAt < set.endedAt && answeredAt > own.answeredAt,
+    )
+    // A set may also wait for the repair of its own write, and for a load that is writing to the tier.
+    if (!meanwhile.every(({ id }) => sets.has(id) && id !== own.id) || !history.isCalm(set)) continue
+    const later = meanwhile.find(
+      (other) => isOtherSet(other) && isSlow(other) && other.sentAt > own.answeredAt,
+    )
+    if (later !== undefined && set.outcome !== 'open' && set.endedAt >= later.answeredAt)
+      fail('a change waits for a later one', set, sets.get(later.id) as Call)
+  }
+}
+
+/** `others` are the writes of the thread's other sets of that key. */
+function countWaits(history: History, set: Call, own: TierWrite, others: readonly TierWrite[]): void {
+  const ahead = others.filter(({ sentAt, answeredAt }) => sentAt <= own.sentAt && answeredAt > set.startedAt)
+  if (ahead.length > 0 && own.sentAt > set.startedAt) count(history, 'a change waited behind a tier')
+  if (ahead.some(({ answeredAt }) => answeredAt > own.sentAt))
+    count(history, 'a change passed a slow call of a tier')
+  if (set.error?.message === tierFailure) count(history, 'a tier failed a change')
 }
