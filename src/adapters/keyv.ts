@@ -17,7 +17,7 @@ export interface KeyvStore {
   get(key: string): Promise<unknown>
   getMany(keys: readonly string[]): Promise<unknown[]>
   has(key: string): Promise<boolean>
-  /** Absent on a bucket. */
+  /** Present only under Keyv 6, and only on a cache or a promise. */
   hasMany?(keys: readonly string[]): Promise<boolean[]>
   set(key: string, value: unknown, ttl?: Millis): Promise<boolean>
   setMany(
@@ -70,7 +70,20 @@ export function keyvStore(of: StoreSource): KeyvStore {
       yield* await store().entries()
     },
   }
-  // Without this method, Keyv 6 keeps the namespace to itself, and clears it with a listing.
-  if (isCache(of) || isThenable(of)) keyv.hasMany = async (keys) => Promise.all(keys.map(keyv.has))
+  if (isCache(of) || isThenable(of)) offerHasManyToKeyv6(keyv)
   return keyv
+}
+
+/**
+ * Without `hasMany`, Keyv 6 keeps the namespace to itself, and clears it with a listing. Keyv 5 must not see
+ * the method: it would prefix a key that already starts with the namespace, which its `set` does not do.
+ * Only Keyv 6 reads `capabilities`, and it does so before it looks for methods.
+ */
+function offerHasManyToKeyv6(keyv: KeyvStore): void {
+  Object.defineProperty(keyv, 'capabilities', {
+    get: () => {
+      keyv.hasMany ??= async (keys) => Promise.all(keys.map(keyv.has))
+      return undefined
+    },
+  })
 }

@@ -17,12 +17,24 @@ export type StoreSource = Cache<unknown> | Bucket<unknown> | PromiseLike<Cache<u
 /** Returns the store for a namespace. The empty string stands for no namespace. */
 export type Namespaces<T> = (namespace: string) => Store<T>
 
+interface Opening<T> {
+  readonly promise: Promise<Namespaces<T>>
+  /** Once this is set, every call starts synchronously, including the first call of a namespace. */
+  opened?: Namespaces<T>
+}
+
 /** Throws `option-invalid` for an unsuitable argument. If a promise yields one, every call fails that way. */
 export function openStore<T>(source: StoreSource, library: Library): Namespaces<T> {
   if (!isThenable(source)) return namespacesOf(source, library)
-  const opening = Promise.resolve(source).then((opened) => namespacesOf<T>(opened, library))
-  // A store that is never called must not cause an unhandled rejection.
-  opening.catch(() => {})
+  const opening: Opening<T> = {
+    promise: Promise.resolve(source).then((opened) => namespacesOf<T>(opened, library)),
+  }
+  const setOpen = (namespaces: Namespaces<T>) => {
+    opening.opened = namespaces
+  }
+  // Registered first, so that it runs right before the calls that have waited. A store that is never called
+  // must not cause an unhandled rejection.
+  opening.promise.then(setOpen, () => {})
   return (namespace) => whenOpen(opening, namespace, library)
 }
 
@@ -32,17 +44,14 @@ function namespacesOf<T>(opened: Cache<unknown> | Bucket<unknown>, library: Libr
   return (namespace) => new BucketStore(bucket, library, namespace)
 }
 
-function whenOpen<T>(opening: Promise<Namespaces<T>>, namespace: string, { adapter }: Library): Store<T> {
+function whenOpen<T>(opening: Opening<T>, namespace: string, { adapter }: Library): Store<T> {
   let store: Store<T> | undefined
   const call = <R>(
     run: (open: Store<T>) => Promise<R>,
     onFailure?: (error: unknown) => never,
   ): Promise<R> => {
-    if (store !== undefined) return run(store)
-    return opening.then((namespaces) => {
-      store ??= namespaces(namespace)
-      return run(store)
-    }, onFailure)
+    store ??= opening.opened?.(namespace)
+    return store === undefined ? opening.promise.then(() => call(run), onFailure) : run(store)
   }
   const warnAndThrow = (error: unknown): never => {
     warnOnce(adapter, error, 'could not write to its cache or bucket')

@@ -2,6 +2,7 @@
 // writes and listings.
 
 import { setImmediate } from 'node:timers/promises'
+import { Keyv } from 'keyv'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { prefixDepthMax } from '../../dist/adapters/cache-store.js'
 import { unstorageDriver } from '../../dist/adapters/unstorage.js'
@@ -226,6 +227,8 @@ test("Keyv's batch calls and its deletes see unawaited changes", async () => {
 test('the Keyv store has the async methods without which Keyv 6 clears a namespace with a listing', async () => {
   const cache = newCache()
   for (const store of [adapters.keyv(cache), adapters.keyv(Promise.resolve(cache))]) {
+    // Keyv 6 starts with this read.
+    expect(Reflect.get(store, 'capabilities')).toBeUndefined()
     for (const method of [
       'get',
       'has',
@@ -240,6 +243,27 @@ test('the Keyv store has the async methods without which Keyv 6 clears a namespa
     await store.set('a', 'value')
     expect(await store.hasMany?.(['a', 'b'])).toEqual([true, false])
   }
+})
+
+test('Keyv 5 finds several keys at once, even if they start with its namespace', async () => {
+  const stores = [newCache(), cluster.bucket('has-many', { conflicts: 'last-write-wins' })]
+  for (const source of [...stores, ...stores.map(async (store) => store)]) {
+    const keyv = new Keyv({ store: adapters.keyv(source), namespace: 'users' })
+    for (const key of ['ann', 'users:bob']) await keyv.set(key, 'value')
+    expect(await keyv.has(['ann', 'users:bob', 'cat'])).toEqual([true, true, false])
+  }
+})
+
+test.each(libraries)('the first call of %s on a fulfilled promise is not overtaken', async (library) => {
+  const closing = await openSmall({ threads: 0, conflicts: 'last-write-wins' })
+  const sources = [closing.cache('cache'), closing.bucket('bucket')].map(async (store) => store)
+  const unused = sources.map((source) => adapters[library](source))
+  for (const source of sources) {
+    const [reader, writer] = [adapters[library](source), adapters[library](source)]
+    await reader.set('key', 'old')
+    expect((await Promise.all([writer.set('key', 'new'), reader.get('key')]))[1]).toBe('new')
+  }
+  await Promise.all([...unused.map((store) => store.set('key', 'last')), closing.close()])
 })
 
 test('of two unawaited pulls, only the first receives the value', async () => {
