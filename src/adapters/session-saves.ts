@@ -55,7 +55,10 @@ export class SessionSaves {
 }
 
 /** Whether this is the `req.session` of express-session, rather than data that the application passes. */
-function belongsToRequest(session: { readonly id?: unknown; readonly req?: unknown }, id: string): boolean {
+export function belongsToRequest(
+  session: { readonly id?: unknown; readonly req?: unknown },
+  id: string,
+): boolean {
   return session.id === id && session.req !== undefined
 }
 

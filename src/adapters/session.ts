@@ -6,10 +6,10 @@ import type { Millis } from '../base/units.js'
 import type { Bucket } from '../client/api/api.js'
 import { expiresMax } from '../client/bucket/change.js'
 import { threadWall } from '../runtime/threads/clock.js'
-import { type BucketSource, checkedBucket } from './checked-bucket.js'
+import { type BucketSource, checkedBucket, expiryAfter } from './checked-bucket.js'
 import { checkPeerVersion } from './peer-versions.js'
 import { SessionHome } from './session-home.js'
-import { SessionSaves } from './session-saves.js'
+import { belongsToRequest, SessionSaves } from './session-saves.js'
 
 export type { BucketSource }
 
@@ -243,6 +243,14 @@ export function sessionStore(of: BucketSource): SessionStore {
       const expiresAt = expiryOf(session, idleMsOf(bucket))
       return expiresAt > threadWall() ? put(bucket, expiresAt) : destroy(bucket, id)
     })
+  const save = (id: string, session: Any) => {
+    if (!belongsToRequest(session, id))
+      return write(id, session, (bucket, expiresAt) => saves.save(bucket, id, session, expiresAt))
+    // An expired session is stored as expired. The request's next save would mistake a delete for a logout.
+    return sessions.write([id], (bucket) =>
+      saves.save(bucket, id, session, Math.max(expiryOf(session, idleMsOf(bucket)), expiryAfter(-1_000))),
+    )
+  }
   const count = () => sessions.read({}, (bucket) => bucket.count())
   const methods: Omit<SessionStore, keyof EventEmitter> & ThisType<SessionStore> = {
     get: (id, callback) =>
@@ -250,11 +258,7 @@ export function sessionStore(of: BucketSource): SessionStore {
         sessions.read([id], (bucket) => home.read(id, () => readSession(bucket, id, saves))),
         callback,
       ),
-    set: (id, session, callback) =>
-      callBack(
-        write(id, session, (bucket, expiresAt) => saves.save(bucket, id, session, expiresAt)),
-        callback,
-      ),
+    set: (id, session, callback) => callBack(save(id, session), callback),
     compareAndSet: (id, generation, session, callback) =>
       callBack(
         sessions

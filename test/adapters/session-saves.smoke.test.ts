@@ -68,6 +68,24 @@ describe.each([false, true])('with exact: %s', (exact) => {
     expect(await user()).toBe('cat')
   })
 
+  test('a save with an expired cookie ends the session, but its request can save it again', async () => {
+    const { call, create, save, user } = open(exact)
+    await save(create(), 'ann')
+    const [own, other] = [await call('load', 'id'), await call('load', 'id')]
+    const saveTwice = async () => {
+      own.cookie.expires = new Date(0)
+      await save(own, 'bob')
+      await save(other, 'cat')
+      expect(await user()).toBeUndefined()
+      own.cookie.maxAge = 600_000
+      await save(own, 'dan')
+      return user()
+    }
+    expect(await saveTwice()).toBe('dan')
+    await call('destroy', 'id')
+    expect(await saveTwice()).toBeUndefined()
+  })
+
   test('a session that is destroyed before or after its expiry stays destroyed', async () => {
     const { call, save, expiredCopies, user } = open(exact)
     const [early] = await expiredCopies(1, () => call('destroy', 'id'))
