@@ -14,6 +14,7 @@ export const pauses = new PauseClock()
 const listeners = new Set<TickListener>()
 let timer: NodeJS.Timeout | undefined
 let hasResumed = false
+let references = 0
 
 function tick(): void {
   const at = now()
@@ -28,7 +29,8 @@ export function startTicks(listener: TickListener): void {
   listeners.add(listener)
   if (timer !== undefined) return
   pauses.tick(now())
-  timer = setInterval(tick, tickMs).unref()
+  timer = setInterval(tick, tickMs)
+  if (references === 0) timer.unref()
 }
 
 export function stopTicks(listener: TickListener): void {
@@ -38,8 +40,12 @@ export function stopTicks(listener: TickListener): void {
   pauses.stop(now())
 }
 
-/** By default, the timer does not keep the thread alive. */
-export function setTicksReferenced(isReferenced: boolean): void {
-  if (isReferenced) timer?.ref()
-  else timer?.unref()
+/** Makes the timer keep the thread alive until the returned function is called. */
+export function referenceTicks(): () => void {
+  if (++references === 1) timer?.ref()
+  return dereference
+}
+
+function dereference(): void {
+  if (--references === 0) timer?.unref()
 }

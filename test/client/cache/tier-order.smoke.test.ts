@@ -1,5 +1,6 @@
 // Tests the order in which one thread's changes reach a tier whose calls end when the test lets them.
 
+import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, test, vi } from 'vitest'
 import { RingspunError } from '../../../dist/base/errors.js'
 import { openShared } from '../helpers.js'
@@ -80,43 +81,84 @@ describe.concurrent('a write-through tier', () => {
     expect([stored(), await cache.get('a')]).toEqual([{}, undefined])
   })
 
-  test('without delete receives the later change again instead', async () => {
-    const { cache, hold, sent, stored } = open({ delete: undefined })
+  test('that is the only copy keeps the last value of a key whose order is in doubt', async () => {
+    const { cache, calls, hold, sent, stored } = open({ invalidate: async () => {} })
     const releases = [hold('set 1'), hold('set 2')]
     const slow = [cache.set('a', 1), cache.set('b', 2, tagged)]
     await sent('set 2')
     await Promise.all([cache.set('a', 3), cache.invalidate('team')])
     for (const release of releases) release()
     await Promise.all(slow)
-    expect(stored()).toEqual({ a: 3 })
+    expect([stored(), calls.filter((call) => call.startsWith('delete'))]).toEqual([{ a: 3, b: 2 }, []])
   })
 
-  test('never receives a waiting set that an invalidation has passed', async () => {
-    const { cache, calls, hold, stored } = open()
+  test('receives one repair for each slow set, even if the repairs overlap', async () => {
+    const set = (_key, value, { tags }) => sleep(tags[0] === 'team' ? 2_600 - 1_000 * value : 300)
+    const { cache, calls } = open({ set })
+    await Promise.all([cache.set('a', 0, tagged), cache.set('a', 1, tagged), cache.invalidate('team')])
+    expect(calls.length).toBeLessThanOrEqual(3)
+  })
+
+  test('keeps a later set when it repairs one that an invalidation has passed', async () => {
+    const { cache, hold, stored } = open()
+    const release = hold('set 1')
+    const slow = cache.set('a', 1, tagged)
+    await cache.clear()
+    await cache.set('b', 2, tagged)
+    release()
+    await slow
+    expect(stored()).toEqual({ b: 2 })
+  })
+
+  test('does not keep a waiting set that an invalidation has passed, nor the previous value', async () => {
+    const { cache, stored } = open()
     await cache.set('a', 0)
-    const { context } = cache
     let resume = () => {}
     const revoked = new Promise((resolve) => (resume = resolve))
-    vi.spyOn(context.tables.leases, 'forbidStoring').mockImplementationOnce(() => revoked)
+    const forbid = vi
+      .spyOn(cache.context.tables.leases, 'forbidStoring')
+      .mockImplementationOnce(() => revoked)
     const waiting = cache.set('a', 1, tagged)
-    vi.restoreAllMocks()
-    hold('set 1')
+    forbid.mockRestore()
     await cache.invalidate('team', 'gone')
     resume()
     await waiting
-    expect([calls, stored()]).toEqual([['set 0', 'invalidate', 'delete a'], {}])
+    expect([stored(), await cache.get('a')]).toEqual([{}, undefined])
   })
 
   test('is not read while it holds a value that is being removed', async () => {
-    const { cache, hold, sent, stored } = open()
-    const [release, finish] = [hold('set 1'), hold('delete a')]
+    const { cache, calls, hold, stored } = open()
+    const release = hold('set 1')
     const slow = cache.set('a', 1, tagged)
     await cache.invalidate('team', 'gone')
+    const finish = hold('set 1')
     release()
-    await sent('delete a')
+    await vi.waitUntil(() => calls.length === 3)
     expect([stored(), await cache.get('a')]).toEqual([{ a: 1 }, undefined])
     finish()
     await slow
+  })
+
+  test('receives a set without waiting for an invalidation once another one covers it', async () => {
+    const { cache, calls, hold } = open()
+    const release = hold('invalidate')
+    const first = cache.invalidate('team')
+    const set = cache.set('a', 1, tagged)
+    await new Promise(setImmediate)
+    const second = cache.invalidate('team')
+    await new Promise(setImmediate)
+    expect(calls).toEqual(['invalidate', 'set 1', 'invalidate'])
+    release()
+    await Promise.all([first, set, second])
+  })
+
+  test('that answers one call after another is not passed, however long its queue is', async () => {
+    const { cache, calls, hold } = open()
+    const releases = Array.from({ length: 8 }, (_, at) => hold(`set ${at}`))
+    const changes = [...releases.map((_, at) => cache.set(`key-${at}`, at, tagged)), cache.invalidate('team')]
+    for (const release of releases) await sleep(200).then(release)
+    await Promise.all(changes)
+    expect(calls.slice(8)).toEqual(['invalidate'])
   })
 
   test('lets a passed set return before the next, which is then written again', async () => {
@@ -142,15 +184,15 @@ describe.concurrent('a write-through tier', () => {
 describe.concurrent('a write-behind tier', () => {
   const behind = { writes: { behind: 1 } }
 
-  test('receives a set that follows an invalidation, however slow that is', async () => {
+  test('receives a set that follows an invalidation, also a slow one', async () => {
     const { cache, calls, hold, stored } = open(behind)
     const release = hold('invalidate')
-    const invalidated = cache.invalidate('team', 'gone')
-    await cache.set('a', 1, tagged)
-    expect(await cache.get('a')).toBe(1)
+    const changes = [cache.invalidate('team', 'gone'), cache.set('a', 1, tagged)]
+    await sleep(1_300)
     expect(calls).toEqual(['invalidate'])
     release()
-    await invalidated
+    await Promise.all(changes)
+    expect(cache.peek('a')?.value).toBe(1)
     await expect.poll(stored).toEqual({ a: 1 })
   })
 
@@ -175,7 +217,7 @@ describe.concurrent('a write-behind tier', () => {
     await change(cache)
     await sent(call)
     release()
-    await vi.waitUntil(() => calls.length === 3)
+    await vi.waitUntil(() => calls.length >= 3)
     await expect.poll(stored).toEqual(result)
   })
 

@@ -350,9 +350,9 @@ export interface CacheStats {
 export interface Tier<T> {
   /** Reads an entry, or returns `undefined` on a miss. */
   get(key: string, signal: AbortSignal): Promise<TierEntry<T> | undefined>
-  /** Stores a value that was loaded or set on this host. */
+  /** Stores a value that was loaded or set on this host. After a slow call, it may be repeated. */
   set?(key: string, value: T, options: TierSetOptions): Promise<void>
-  /** Removes one entry. It is also called after a slow `set` that a later change has passed. */
+  /** Removes one entry. */
   delete?(key: string): Promise<void>
   /**
    * Invalidates all entries with any of these tags, or all entries if `tags` is undefined. The cache's

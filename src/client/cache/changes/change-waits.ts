@@ -7,7 +7,7 @@
 import { RingspunError } from '../../../base/errors.js'
 import type { Millis } from '../../../base/units.js'
 import { now } from '../../../runtime/threads/clock.js'
-import { setTicksReferenced, startTicks, stopTicks } from '../../requests/ticker.js'
+import { referenceTicks, startTicks, stopTicks } from '../../requests/ticker.js'
 import type { CallDeadline } from '../../requests/window/deadline.js'
 
 /** How long after the deadline a change may take to make the key's old value unreadable. */
@@ -24,8 +24,6 @@ export interface WaitOptions {
 }
 
 const checks = new Set<(at: Millis, mayFail: boolean) => void>()
-/** The number of waits that keep the thread alive. */
-let referenced = 0
 
 function checkAll(hasResumed: boolean): void {
   const at = now()
@@ -63,9 +61,9 @@ export function waitFor<R>(
       end()
       reject(lateError(subject))
     }
-    const end = () => checks.delete(check) && !isPassive && --referenced === 0 && setTicksReferenced(false)
+    const release = isPassive ? undefined : referenceTicks()
+    const end = () => checks.delete(check) && release?.()
     checks.add(check)
-    if (!isPassive && ++referenced === 1) setTicksReferenced(true)
     work.then(
       (result) => {
         end()

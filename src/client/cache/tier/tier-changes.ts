@@ -11,8 +11,7 @@ import { revokeLoad } from '../changes/revocation.js'
 import type { CacheEntry } from '../store/entry.js'
 import type { StoredKey } from '../store/key-space.js'
 import type { TierLink } from './tier-link.js'
-import type { TierCall } from './tier-order.js'
-import type { TierWrite } from './tier-writer.js'
+import type { Call, TierWrite } from './tier-writer.js'
 
 export interface TierChange<T> {
   readonly context: ChangeContext
@@ -21,7 +20,7 @@ export interface TierChange<T> {
   readonly deadline: CallDeadline
   readonly turn: KeyTurn
   /** The place that the change took in the tier's order when the application called it. */
-  readonly call: TierCall | undefined
+  readonly call: Call<T> | undefined
   /** Waits for the change on this host, and announces it to the others. */
   onAllHosts<R>(local: R): R | Promise<Awaited<R>>
 }
@@ -34,6 +33,7 @@ export async function setWithTier<T>(
   isVoid: () => boolean,
 ): Promise<undefined> {
   const { context, tier, stored, deadline, turn } = change
+  const { writer } = tier
   const latest = await revokeLoad(context, stored, deadline)
   let entry = given
   // The invalidations so far precede this write in the tier, and must precede it here too.
@@ -44,7 +44,8 @@ export async function setWithTier<T>(
   await tier.whileSetting(stored.text, async () => {
     try {
       const call = callOf(change, write.tags, isVoid())
-      if (call) await turn.inTier(tier.writer.set(call, stored.text, write, onTurn), () => call.passable())
+      if (call)
+        await turn.inTier(writer.set(call, stored.text, write, onTurn), () => writer.order.passable(call))
     } catch (error) {
       await removeCopy(change)
       throw error
@@ -59,10 +60,11 @@ export async function setWithTier<T>(
 /** See `removeKey` for `isRare` and the result. */
 export async function removeWithTier<T>(change: TierChange<T>, isRare: boolean): Promise<boolean> {
   const { context, tier, stored, deadline, turn } = change
+  const { writer } = tier
   try {
     await revokeLoad(context, stored, deadline)
     const call = callOf(change, undefined, false)
-    if (call) await turn.inTier(tier.writer.remove(call, stored.text), () => call.passable())
+    if (call) await turn.inTier(writer.remove(call, stored.text), () => writer.order.passable(call))
   } catch (error) {
     await removeCopy(change, isRare)
     throw error
@@ -75,7 +77,7 @@ function callOf<T>(
   { call, turn, tier, stored }: TierChange<T>,
   tags: readonly string[] | undefined,
   isVoid: boolean,
-): TierCall | undefined {
+): Call<T> | undefined {
   if (call?.state === 'waiting') return call
   return turn.isPassed || isVoid ? undefined : tier.writer.order.enter(stored.text, tags)
 }

@@ -11,156 +11,189 @@
 import { getOrInsert } from '../../../base/maps.js'
 import type { Millis } from '../../../base/units.js'
 import { now } from '../../../runtime/threads/clock.js'
-import { within } from '../../../runtime/threads/within.js'
+import { pauses, referenceTicks, startTicks, stopTicks } from '../../requests/ticker.js'
+import { TierCall } from './tier-call.js'
 
-/** How long a call in the tier holds up later ones. An invalidation waits this long in all. */
-export const tierTurnMsMax: Millis = 1_000
-/** After this long, a call that has had no response is assumed never to take effect. */
-export const lostAfterMs: Millis = 10_000
+/** These count from the call, or from the tier's last response to a call that was sent before it. */
+export const slowAfterMs: Millis = 1_000
+export const lostAfterMs: Millis = 5_000
 
-/** A `set` has a key and tags, a `delete` only a key, and an invalidation no key. */
-export class TierCall {
-  state: 'waiting' | 'buffered' | 'sent' | 'ended' = 'waiting'
-  sentAt: Millis = 0
-  /** True once a later invalidation covers this `set`. */
-  isInvalidated = false
-  /** The last later call that has been sent, and that decides what this call's key should hold. */
-  overtakenBy: TierCall | undefined
-  /** True if a call that this one has overtaken has ended since this one was sent. */
-  isInDoubt = false
-  isRepair = false
-  /** Makes the call again. */
-  repeat: (() => Promise<void>) | undefined
-  private changed: Promise<void> | undefined
-  private onChanged: (() => void) | undefined
+/** Every `set` is also listed under this name, and so is an invalidation of all entries. */
+const allTags = undefined
 
-  constructor(
-    private readonly order: TierOrder,
-    public number: number,
-    readonly key: string | undefined,
-    /** Undefined for a `delete`, and for an invalidation of all entries. */
-    public tags: readonly string[] | undefined,
-  ) {}
+/** Calls by name. Each set is in the order of listing. */
+class Index<Call> {
+  private readonly byName = new Map<string | undefined, Set<Call>>()
 
-  get isSet(): boolean {
-    return this.key !== undefined && this.tags !== undefined
+  add(name: string | undefined, call: Call): void {
+    getOrInsert(this.byName, name, () => new Set()).add(call)
   }
 
-  /** Whether this invalidation removes the value of that call. */
-  covers(call: TierCall): boolean {
-    const { tags } = this
-    return call.isSet && (tags === undefined || (call.tags as string[]).some((tag) => tags.includes(tag)))
+  delete(name: string | undefined, call: Call): void {
+    const calls = this.byName.get(name)
+    if (calls?.delete(call) && calls.size === 0) this.byName.delete(name)
   }
 
-  /** Ends a call whose change has failed, or has been replaced, before it reached the tier. */
-  readonly withdraw = (): void => {
-    if (this.state === 'waiting') this.order.end(this)
-  }
-
-  /** Turns the call into the repair of its key, which takes the place of `later` in the order. */
-  become(later: TierCall, tags: readonly string[] | undefined): void {
-    this.number = later.number
-    this.tags = tags
-    this.overtakenBy = undefined
-    this.isRepair = true
-  }
-
-  setState(state: TierCall['state']): void {
-    this.state = state
-    if (state === 'sent') this.sentAt = now()
-    this.onChanged?.()
-    this.changed = this.onChanged = undefined
-  }
-
-  holdsUp(holdMs: Millis): boolean {
-    return this.state === 'sent' ? now() < this.sentAt + holdMs : this.state !== 'ended'
-  }
-
-  /** Resolves when the call has ended or has been in the tier for `holdMs`, and at `until` at the latest. */
-  async passable(holdMs = tierTurnMsMax, until = Number.POSITIVE_INFINITY): Promise<void> {
-    while (this.holdsUp(holdMs) && now() < until) {
-      const endsAt = this.state === 'sent' ? Math.min(until, this.sentAt + holdMs) : until
-      this.changed ??= new Promise((resolve) => {
-        this.onChanged = resolve
-      })
-      await (Number.isFinite(endsAt) ? within(this.changed, { ms: Math.ceil(endsAt - now()) }) : this.changed)
-    }
+  get(name: string | undefined): Iterable<Call> {
+    return this.byName.get(name) ?? []
   }
 }
 
-export class TierOrder {
-  /** The calls that have not ended. */
-  private readonly byKey = new Map<string, Set<TierCall>>()
-  private readonly invalidations = new Set<TierCall>()
+export class TierOrder<Write> {
+  /** The calls that have not ended: by key, and the sets and the invalidations by tag. */
+  private readonly byKey = new Index<TierCall<Write>>()
+  private readonly sets = new Index<TierCall<Write>>()
+  private readonly invalidations = new Index<TierCall<Write>>()
+  /** The calls that are sent or slow, oldest first, and when the oldest one last ended. */
+  private readonly inTier = new Set<TierCall<Write>>()
+  private movedAt: Millis = 0
+  private readonly waitingInvalidations = new Set<TierCall<Write>>()
   private last = 0
 
   /** Call this when the application makes the change. A repeated call passes its former `number`. */
-  enter(key: string | undefined, tags: readonly string[] | undefined, number = ++this.last): TierCall {
-    const call = new TierCall(this, number, key, tags)
-    if (key !== undefined) getOrInsert(this.byKey, key, () => new Set()).add(call)
-    else {
-      this.invalidations.add(call)
-      for (const earlier of this.earlierThan(call)) earlier.isInvalidated = true
-    }
+  enter(key: string | undefined, tags: readonly string[] | undefined, number = ++this.last): TierCall<Write> {
+    const call = new TierCall<Write>(number, key, tags)
+    this.list(call, 'add')
+    if (key === undefined)
+      this.visitEarlier(call, (set) => {
+        if (!set.isInvalidated) set.wake?.()
+        set.isInvalidated = true
+      })
     return call
   }
 
-  /** Waits for the earlier calls. The options say how long each kind holds this one up once it is sent. */
-  async waitForTurn(
-    call: TierCall,
-    {
-      keyMs = tierTurnMsMax,
-      invalidationMs = tierTurnMsMax,
-    }: { keyMs?: Millis; invalidationMs?: Millis } = {},
-  ): Promise<void> {
-    const until = call.key === undefined ? now() + tierTurnMsMax : Number.POSITIVE_INFINITY
-    const holdOf = ({ key }: TierCall) => (key === undefined ? invalidationMs : keyMs)
-    while (call.state !== 'ended' && now() < until) {
-      const ahead = this.earlierThan(call).filter((earlier) => earlier.holdsUp(holdOf(earlier)))
-      if (ahead.length === 0) return
-      for (const earlier of ahead.reverse())
-        if (earlier.holdsUp(holdOf(earlier))) await earlier.passable(holdOf(earlier), until)
+  private list(call: TierCall<Write>, how: 'add' | 'delete'): void {
+    const { key, tags } = call
+    if (key === undefined) for (const tag of tags ?? [allTags]) this.invalidations[how](tag, call)
+    else this.byKey[how](key, call)
+    if (call.isSet) for (const tag of [allTags, ...(tags ?? [])]) this.sets[how](tag, call)
+  }
+
+  /** Makes a call stand for a later change of its key, or with undefined `tags` for a removal. */
+  relist(call: TierCall<Write>, number: number, tags: readonly string[] | undefined): void {
+    this.list(call, 'delete')
+    call.number = number
+    call.tags = tags
+    this.list(call, 'add')
+  }
+
+  /** Visits the earlier sets that an invalidation covers, or the earlier invalidations that cover a `set`. */
+  private visitEarlier(call: TierCall<Write>, visit: (earlier: TierCall<Write>) => void): void {
+    const { key, tags, number } = call
+    const index = key === undefined ? this.sets : this.invalidations
+    const names = key === undefined ? (tags ?? [allTags]) : tags === undefined ? [] : [allTags, ...tags]
+    for (const name of names) for (const other of index.get(name)) if (other.number < number) visit(other)
+  }
+
+  keysCoveredBy(invalidation: TierCall<Write>): string[] {
+    const keys: string[] = []
+    this.visitEarlier(invalidation, ({ key }) => keys.push(key as string))
+    return keys
+  }
+
+  /**
+   * Waits for the earlier calls. Until they are sent, the change queue and the write-behind buffer order the
+   * calls of one key. A value that only goes to that buffer `passesKey`.
+   */
+  async waitForTurn(call: TierCall<Write>, passesKey = false): Promise<void> {
+    for (let ahead = this.lastAhead(call, passesKey); ahead; ahead = this.lastAhead(call, passesKey)) {
+      if (call.key === undefined) this.waitingInvalidations.add(call)
+      call.ahead = ahead
+      call.since = this.startClock()
+      await this.untilChange(ahead, call)
+      this.waitingInvalidations.delete(call)
+      if (call.ahead === undefined) return
     }
   }
 
-  /** The change queue and the write-behind buffer order the calls of one key until they are sent. */
-  private earlierThan(call: TierCall): TierCall[] {
-    const { key, number } = call
-    const found: TierCall[] = []
-    if (key === undefined) {
-      for (const calls of this.byKey.values())
-        for (const other of calls) {
-          const latest = other.overtakenBy ?? other
-          if (latest.number < number && call.covers(latest)) found.push(other)
-        }
-      return found
-    }
-    for (const other of this.byKey.get(key) ?? [])
-      if (other !== call && other.state === 'sent') found.push(other)
-    for (const other of this.invalidations) if (other.number < number && other.covers(call)) found.push(other)
-    return found
+  private lastAhead(call: TierCall<Write>, passesKey: boolean): TierCall<Write> | undefined {
+    if (call.state === 'ended') return undefined
+    let last: TierCall<Write> | undefined
+    if (call.key !== undefined && !passesKey)
+      for (const other of this.byKey.get(call.key)) if (other.state === 'sent') last = other
+    // A set that will be invalidated anyway need not wait, so alternating calls do not form a queue.
+    if (!call.isInvalidated)
+      this.visitEarlier(call, (other) => {
+        if (other.holdsUp && other.number >= (last?.number ?? 0)) last = other
+      })
+    return last
   }
 
-  markSent(call: TierCall, repeat: () => Promise<void>): void {
-    for (const earlier of this.earlierThan(call)) earlier.overtakenBy = call.overtakenBy ?? call
-    call.repeat = repeat
+  /** Resolves when a later change of the call's key may start. */
+  async passable(call: TierCall<Write>): Promise<void> {
+    while (call.holdsUp) await this.untilChange(call, undefined)
+  }
+
+  private async untilChange(ahead: TierCall<Write>, waiting: TierCall<Write> | undefined): Promise<void> {
+    const release = referenceTicks()
+    await new Promise<void>((resolve) => {
+      ahead.onChange(resolve)
+      if (waiting !== undefined) waiting.wake = resolve
+    })
+    release()
+  }
+
+  markSent(call: TierCall<Write>): void {
+    if (call.key === undefined) this.visitEarlier(call, (set) => Object.assign(set, { overtakenBy: call }))
+    // A repair overtakes nothing, or two of them would keep repairing each other.
+    else if (call.isUnsent)
+      for (const other of [...this.byKey.get(call.key)]) {
+        if (other === call || !other.isInTier) continue
+        other.overtakenBy = call
+        other.write = call.write
+        this.relist(other, call.number, call.isSet ? call.tags : other.tags)
+      }
+    call.ahead = call.wake = undefined
     call.isInDoubt = false
+    call.since = this.startClock()
+    this.inTier.add(call)
     call.setState('sent')
   }
 
-  end(call: TierCall): void {
-    const { key } = call
-    const calls = key === undefined ? this.invalidations : this.byKey.get(key)
-    if (calls?.delete(call) && calls.size === 0 && key !== undefined) this.byKey.delete(key)
+  /** Call this whenever the tier responds. */
+  noteResponse(call: TierCall<Write>): void {
+    const [oldest] = this.inTier
+    if (oldest === call) this.movedAt = pauses.runningTime(now())
+    this.inTier.delete(call)
+  }
+
+  end(call: TierCall<Write>): void {
+    this.list(call, 'delete')
     call.setState('ended')
+  }
+
+  /** Ends a call whose change has failed, or has been replaced, before it reached the tier. */
+  withdraw(call: TierCall<Write>): void {
+    if (call.state === 'waiting') this.end(call)
+  }
+
+  /** Returns the running time. */
+  private startClock(): Millis {
+    startTicks(this.tick)
+    return pauses.runningTime(now())
+  }
+
+  private readonly tick = (hasResumed: boolean): void => {
+    if (this.inTier.size + this.waitingInvalidations.size === 0) return stopTicks(this.tick)
+    if (hasResumed) return
+    const at = pauses.runningTime(now())
+    for (const call of this.waitingInvalidations) {
+      // A set that is stuck outside the tier, as behind a hung node, must not hold up the other hosts.
+      if ([...this.byKey.get(call.ahead?.key)].some(({ state }) => state === 'sent')) call.since = at
+      else if (at - call.since >= slowAfterMs) Object.assign(call, { ahead: undefined }).wake?.()
+    }
+    for (const call of this.inTier) {
+      const silentMs = at - Math.max(call.since, this.movedAt)
+      if (silentMs >= lostAfterMs && this.inTier.delete(call)) call.setState('lost')
+      else if (silentMs >= slowAfterMs && call.state === 'sent') call.setState('slow')
+    }
   }
 
   /** Whether the tier may be holding a value of the key that this thread has since replaced or removed. */
   mayHoldOldValue(key: string): boolean {
-    for (const call of this.byKey.get(key) ?? []) {
-      const { overtakenBy: later, isSet, isRepair } = call
-      const isOld = isRepair || (isSet && later !== undefined && (!later.isSet || later.state === 'ended'))
-      if (isOld && call.holdsUp(lostAfterMs)) return true
+    for (const { overtakenBy: later, isSet, isRepair, state } of this.byKey.get(key)) {
+      const isOld = isRepair || (isSet && later !== undefined && !(later.isSet && later.isInTier))
+      if (isOld && state !== 'lost') return true
     }
     return false
   }

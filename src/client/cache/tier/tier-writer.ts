@@ -2,27 +2,32 @@
 // write-behind tier.
 //
 // Invariant: when the calls of a key have ended, the tier holds the result of the last one, or nothing. A
-// write-behind tier always holds that result.
+// write-behind tier always holds that result. Only the application's own `delete` deletes a key, because the
+// tier may have the only copy.
 
 import { getOrInsert } from '../../../base/maps.js'
 import type { Millis } from '../../../base/units.js'
 import type { How } from '../../../runtime/shared/invalidations.js'
-import { clearTimeout, setTimeout } from '../../../runtime/threads/clock.js'
+import { cacheWall, clearTimeout, setTimeout } from '../../../runtime/threads/clock.js'
 import { tierFailed } from '../../cluster/diagnostics.js'
 import type { Tier, TierSetOptions } from '../api/api.js'
 import type { ChangeQueue } from '../changes/change-queue.js'
-import { lostAfterMs, type TierCall, TierOrder, tierTurnMsMax } from './tier-order.js'
+import type { TierCall } from './tier-call.js'
+import { TierOrder } from './tier-order.js'
+
+/** The only tag of a value that a repair has written. */
+export const voidTag = '@ringspun:void'
 
 export interface TierWrite<T> extends TierSetOptions {
   readonly value: T
 }
 
-type Request = () => Promise<void>
+export type Call<T> = TierCall<TierWrite<T>>
 
 /** A value stays in the buffer until it is written, because the tier may have an older one. */
 interface Buffered<T> {
   readonly write: TierWrite<T>
-  call: TierCall
+  call: Call<T>
   flushed?: Promise<void> | undefined
 }
 
@@ -33,7 +38,7 @@ export class TierWriter<T> {
   constructor(
     private readonly cache: string,
     private readonly tier: Tier<T>,
-    readonly order: TierOrder,
+    readonly order: TierOrder<TierWrite<T>>,
   ) {}
 
   private get behindMs(): Millis | undefined {
@@ -52,13 +57,13 @@ export class TierWriter<T> {
   }
 
   /** Writes a value, or buffers it. `onTurn` runs just before that. Fails if the tier does. */
-  async set(call: TierCall, key: string, write: TierWrite<T>, onTurn: () => void): Promise<void> {
+  async set(call: Call<T>, key: string, write: TierWrite<T>, onTurn: () => void): Promise<void> {
     const isBuffered = this.behindMs !== undefined
-    await this.order.waitForTurn(call, { keyMs: isBuffered ? 0 : tierTurnMsMax })
+    await this.order.waitForTurn(call, isBuffered)
     onTurn()
     if (isBuffered) this.buffer(call, key, write)
-    else if (this.tier.set === undefined) call.withdraw()
-    else await this.send(call, async () => this.tier.set?.(key, write.value, write))
+    else if (this.tier.set === undefined) this.order.withdraw(call)
+    else await this.send(call, key, write)
   }
 
   /** A load needs no place in the order, because changes and invalidations revoke it or remove its value. */
@@ -67,11 +72,11 @@ export class TierWriter<T> {
     else this.buffer(this.order.enter(key, write.tags), key, write)
   }
 
-  async remove(call: TierCall, key: string): Promise<void> {
+  async remove(call: Call<T>, key: string): Promise<void> {
     this.unbuffer(key)
-    if (this.tier.delete === undefined) return call.withdraw()
+    if (this.tier.delete === undefined) return this.order.withdraw(call)
     await this.order.waitForTurn(call)
-    await this.send(call, async () => this.tier.delete?.(key))
+    await this.send(call, key, undefined)
   }
 
   removeLoaded(key: string): Promise<void> {
@@ -80,24 +85,25 @@ export class TierWriter<T> {
 
   async invalidate(tags: readonly string[] | undefined, how: How, onEnded: () => void): Promise<void> {
     const call = this.order.enter(undefined, tags)
-    for (const [key, buffered] of this.behind) {
-      if (!buffered.call.isInvalidated) continue
+    for (const key of this.behind.size === 0 ? [] : this.order.keysCoveredBy(call)) {
+      const buffered = this.behind.get(key)
+      if (!buffered?.call.isInvalidated) continue
       // The key's previous value may lack the tags, so this one must replace it first.
       if (tags === undefined) this.unbuffer(key)
       else void this.flushKey(key, buffered)
     }
     await this.order.waitForTurn(call)
-    const invalidate = async () => this.tier.invalidate?.(tags, how)
-    this.order.markSent(call, invalidate)
+    this.order.markSent(call)
     try {
-      await invalidate()
+      await this.tier.invalidate?.(tags, how)
     } finally {
+      this.order.noteResponse(call)
       onEnded()
       this.order.end(call)
     }
   }
 
-  private buffer(call: TierCall, key: string, write: TierWrite<T>): void {
+  private buffer(call: Call<T>, key: string, write: TierWrite<T>): void {
     this.unbuffer(key)
     const buffered = { write, call }
     this.behind.set(key, buffered)
@@ -132,53 +138,61 @@ export class TierWriter<T> {
     return buffered.flushed
   }
 
-  /** No caller waits for this write, so it gives an earlier invalidation all the time that it may need. */
   private async writeBehind(key: string, buffered: Buffered<T>): Promise<void> {
     const { call, write } = buffered
-    await this.order.waitForTurn(call, { invalidationMs: lostAfterMs })
+    await this.order.waitForTurn(call)
     if (call.state === 'ended') return
-    await this.send(call, async () => this.tier.set?.(key, write.value, write)).catch((error: unknown) =>
-      tierFailed(this.cache, 'set', error),
-    )
+    await this.send(call, key, write).catch((error: unknown) => tierFailed(this.cache, 'set', error))
     if (this.behind.get(key) === buffered) this.unbuffer(key)
   }
 
-  /** Sends a `set` or `delete`, and repairs its key if the tier may have applied it out of order. */
-  private async send(call: TierCall, request: Request): Promise<void> {
+  /** Sends a `set`, or without a value a `delete`, and repairs the key if that may be out of order. */
+  private async send(call: Call<T>, key: string, write: TierWrite<T> | undefined): Promise<void> {
     const failures: unknown[] = []
-    // A set that an invalidation has already overtaken only has to remove the key's previous value.
-    let next: Request | undefined = (this.tier.delete && this.repairOf(call)) ?? request
-    while (next !== undefined) {
-      this.order.markSent(call, next)
-      await next().catch((error: unknown) => failures.push(error))
-      const isInDoubt: boolean = call.isInDoubt && call.overtakenBy === undefined && failures.length === 0
-      next = isInDoubt ? next : this.repairOf(call)
+    call.write = write
+    // An invalidation may have overtaken the call already.
+    for (let next = this.repairOf(call, write) ?? 'write'; ; ) {
+      const sent = call.write
+      this.order.markSent(call)
+      await this.request(key, sent, next === 'void').catch((error: unknown) => failures.push(error))
+      this.order.noteResponse(call)
+      if (call.isInDoubt && call.overtakenBy === undefined && failures.length === 0) continue
+      const repair = this.repairOf(call, sent)
+      if (repair === undefined) break
+      next = repair
     }
     this.order.end(call)
     if (failures.length > 0) throw failures[0]
   }
 
-  /** Returns what must follow a call that has been overtaken. */
-  private repairOf(call: TierCall): Request | undefined {
-    const { overtakenBy: later, key } = call
-    if (later === undefined || !(call.isSet || later.isSet)) return undefined
-    if (later.isSet && later.state === 'sent') {
+  /** A void value has expired, and is invalidated by a tag of its own, so that no other entry is lost. */
+  private async request(key: string, write: TierWrite<T> | undefined, isVoid: boolean): Promise<void> {
+    const { tier } = this
+    if (write === undefined) return tier.delete?.(key)
+    if (!isVoid) return tier.set?.(key, write.value, write)
+    await tier.set?.(key, write.value, { expiresAt: cacheWall(), tags: [voidTag], isLoaded: false })
+    await tier.invalidate?.([voidTag], 'gone')
+  }
+
+  /** Says how a call that has been overtaken must send the key's last change, which is in its `write`. */
+  private repairOf(call: Call<T>, sent: TierWrite<T> | undefined): 'write' | 'void' | undefined {
+    const { overtakenBy: later } = call
+    call.overtakenBy = undefined
+    if (later === undefined || (sent ?? call.write) === undefined) return undefined
+    if (later.isSet && later.isInTier) {
       // Its caller is still waiting, so writing that value again can undo no later change of another host.
       later.isInDoubt = true
       return undefined
     }
-    if (this.tier.delete === undefined || (later.isSet && this.behindMs !== undefined)) {
-      call.become(later, later.isSet ? later.tags : undefined)
-      return later.repeat
-    }
-    if (!call.isSet) return undefined
-    call.become(later, undefined)
-    return async () => this.tier.delete?.(key as string)
+    const isKept = later.isSet && this.behindMs !== undefined
+    call.isRepair = true
+    if (!isKept) this.order.relist(call, later.number, undefined)
+    return isKept ? 'write' : 'void'
   }
 }
 
 interface Writers {
-  readonly order: TierOrder
+  readonly order: TierOrder<never>
   readonly byTier: WeakMap<object, unknown>
 }
 
@@ -188,8 +202,12 @@ const writers = new WeakMap<ChangeQueue, Map<string, Writers>>()
 export function tierWriterOf<T>(queue: ChangeQueue, cache: string, tier: Tier<T>): TierWriter<T> {
   const byCache = getOrInsert(writers, queue, () => new Map<string, Writers>())
   const { order, byTier } = getOrInsert(byCache, cache, () => ({
-    order: new TierOrder(),
+    order: new TierOrder<never>(),
     byTier: new WeakMap(),
   }))
-  return getOrInsert(byTier, tier, () => new TierWriter(cache, tier, order)) as TierWriter<T>
+  return getOrInsert(
+    byTier,
+    tier,
+    () => new TierWriter(cache, tier, order as TierOrder<TierWrite<T>>),
+  ) as TierWriter<T>
 }
