@@ -233,11 +233,17 @@ export class ClientRelay {
     return this.options.start.isPortable
   }
 
-  /** Returns a number that changes as the holder answers the requests so far, and undefined afterwards. */
-  progress(): () => number | undefined {
+  /** Returns a function that tells whether the requests so far have moved up, and are still waiting. */
+  progress(): () => boolean {
     const { lastAsk } = this
     const calls = this.calls?.progress()
-    return () => calls?.() ?? (this.lastAnswered < lastAsk ? this.lastAnswered : undefined)
+    let { lastAnswered } = this
+    return () => {
+      const hasMoved = lastAnswered !== this.lastAnswered
+      lastAnswered = this.lastAnswered
+      // A few requests are answered together, so they form no queue.
+      return calls?.() === true || (hasMoved && lastAsk - lastAnswered > limits.turnMessagesMax)
+    }
   }
 
   /** Returns the recent memory usage of a bucket that has its own `memory` budget. */

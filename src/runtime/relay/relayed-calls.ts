@@ -94,11 +94,16 @@ export class RelayedCalls {
     this.unsent.remove(open)
   }
 
-  /** Returns a number that changes as the calls so far move up, and undefined once they have been sent. */
-  progress(): () => number | undefined {
+  /** Returns a function that tells whether the last call so far has moved up, and is still waiting. */
+  progress(): () => boolean {
     const { unsent } = this
     const { last } = unsent
-    return () => (last && (last.previous !== undefined || last === unsent.first) ? this.replies : undefined)
+    let { lastSent } = this
+    return () => {
+      const hasMoved = lastSent !== this.lastSent
+      lastSent = this.lastSent
+      return hasMoved && last !== undefined && (last.previous !== undefined || last === unsent.first)
+    }
   }
 
   /** Sends a message after all earlier changes. */

@@ -124,6 +124,14 @@ test('a superseded call keeps its own deadline', async () => {
   await expect(superseded).rejects.toMatchObject({ code: 'deadline' })
 })
 
+test('a call keeps its deadline behind a change that ends later, and is still applied in its turn', async () => {
+  const { applied, call, next } = open()
+  void call('set 1')
+  await expect(call('delete 2', 'key', fixed(1))).rejects.toMatchObject({ code: 'deadline' })
+  for (let step = 0; step < 2; step++) (await next()).resolve()
+  expect(applied).toEqual(['set 1', 'delete 2'])
+})
+
 test('a change that ends at once occupies nothing', () => {
   const queue = new ChangeQueue()
   const change = { isDelete: true, deadline: fixed(), apply: () => true }
@@ -188,7 +196,7 @@ test('a pause of the thread is excused, and with the default timeout so is a que
   expect(await Promise.all(paused)).toEqual(['done', 'done'])
 
   let steps = 0
-  const progress = () => Math.min(8, ++steps)
+  const progress = () => ++steps <= 8
   await expect(waitFor(fixed(1), never, 'the holder', { progress })).rejects.toThrow('the holder did not')
   expect(steps).toBeLessThan(8)
   await expect(waitFor(elastic(5), never, 'the holder', { progress })).rejects.toThrow('the holder did not')

@@ -39,6 +39,8 @@ const pinned = [
   1_000_201,
   // Updates that wrote nothing prolonged the timeout of calls for other keys.
   111_677,
+  // Beside hung nodes, a change outlasted its deadline in its key's queue.
+  1_011_498,
   // Combined sets behind a silent tier kept a closed thread alive, and a handover lost the tier's order.
   1_010_249, 1_010_205,
   // The updates that queued up for one key were not shed.

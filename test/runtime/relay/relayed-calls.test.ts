@@ -90,6 +90,18 @@ test('a burst leaves a few batches at a time, which a read passes and an invalid
   expect(order.slice(count)).toEqual([`${count - 1}`, 'relay-invalidate', 'last'])
 })
 
+test('a call has moved up only if a batch has left without it', async () => {
+  const { client, deliver } = connect()
+  const send = (count: number) => {
+    for (let at = 0; at < count; at++) void client.send(read(`${at}`))
+    return client.progress()
+  }
+  const [near, far] = [send(1), send(10 * limits.turnMessagesMax)]
+  expect(far()).toBe(false)
+  await deliver()
+  expect([near(), far(), far()]).toEqual([false, true, false])
+})
+
 test('a withdrawn change leaves the backlog, and the calls around it keep their order', async () => {
   const { client, seen, deliver } = connect()
   const deadline = { endsAt: 0, timeoutMs: 1, isElastic: false }

@@ -124,7 +124,10 @@ export class ChangeQueue {
     first.deadline.line = line
     let ending = await hold(line, first, turn, applied)
     while (line.steps.length > 0) {
-      for (const step of line.steps) timeCombined(step)
+      const hasMoved = line.turn?.deadlines.at(-1)?.outcome === 'succeeded'
+      for (const { callers } of line.steps)
+        for (const caller of callers)
+          if (!hasMoved || caller.deadline.kind !== 'elastic') keepDeadline(caller)
       const step = line.steps.shift() as Step
       const next = new KeyTurn(step.callers.map(({ deadline }) => deadline))
       ending = await hold(line, step.change, next, start(step, next, ending))
@@ -200,7 +203,10 @@ function enqueue(line: ChangeLine, change: KeyChange): Promise<boolean | undefin
   deadline.line = line
   if (turn?.passable !== undefined && !turn.isPassed) deadline.suspend(now())
   if (steps.length === 0) turn?.passWhenSlow()
-  steps.push({ change, context, callers: [{ deadline, isRepeat, outcome, ...(settlers as Settlers) }] })
+  const caller = { deadline, isRepeat, outcome, ...(settlers as Settlers) }
+  // In the holder, the change in progress may be a later one of another client.
+  if (deadline.earliestEnd < (turn?.deadlines.at(-1)?.earliestEnd ?? 0)) keepDeadline(caller)
+  steps.push({ change, context, callers: [caller] })
   const count = isRepeat ? 1 : isDelete && steps.length >= 4 ? 2 : 0
   for (const [at, later] of steps.splice(steps.length - count).entries()) {
     const earlier = steps.at(at - count) as Step
@@ -212,14 +218,15 @@ function enqueue(line: ChangeLine, change: KeyChange): Promise<boolean | undefin
   return outcome
 }
 
-/** A call whose place a later one has taken has an earlier deadline than that one, and must still keep it. */
-function timeCombined({ change, callers }: Step): void {
-  for (const caller of callers) {
-    const { deadline, outcome, reject } = caller
-    if (deadline === change.deadline || caller.isTimed) continue
-    caller.isTimed = true
-    waitFor(deadline, outcome, 'the store', { extraMs: fenceMsMax, isPassive: true }).catch(reject)
-  }
+/**
+ * Ends a waiting call at its deadline. That is unnecessary while the change in progress ends no later. The
+ * call's own change is still applied in its turn, so that it removes the old value.
+ */
+function keepDeadline(caller: Caller): void {
+  if (caller.isTimed) return
+  caller.isTimed = true
+  const { deadline, outcome, reject } = caller
+  waitFor(deadline, outcome, 'the store', { extraMs: fenceMsMax, isPassive: true }).catch(reject)
 }
 
 function start({ change, callers, context }: Step, turn: KeyTurn, previous: Ending): Promise<unknown> {

@@ -14,8 +14,8 @@ import type { CallDeadline } from '../../requests/window/deadline.js'
 export const fenceMsMax: Millis = 1_000
 
 export interface WaitOptions {
-  /** Returns a number that changes as the change moves up in a queue, and undefined once it has left. */
-  readonly progress?: (() => number | undefined) | undefined
+  /** Tells whether the change has moved up in a queue since the last call, and still stands in it. */
+  readonly progress?: (() => boolean) | undefined
   /** Returns a number that changes whenever the holder responds, for a change that the holder runs. */
   readonly replies?: (() => number) | undefined
   readonly extraMs?: Millis
@@ -44,13 +44,11 @@ export function waitFor<R>(
   { progress, replies, extraMs = 0, isPassive = false }: WaitOptions = {},
 ): Promise<R> {
   startTicks(checkAll)
-  let [position, replied] = [progress?.(), replies?.()]
+  let replied = replies?.()
   let holder: CallDeadline | undefined
   return new Promise((resolve, reject) => {
     const check = (at: Millis, mayFail: boolean) => {
-      const current = progress?.()
-      if (current !== undefined && current !== position) deadline.advance(at)
-      position = current
+      if (progress?.()) deadline.advance(at)
       if (replies?.() !== replied) {
         // The holder moves its copy of the deadline in a burst, which must not move the key's line here.
         holder ??= Object.assign(deadline.forStep(), { whole: undefined })

@@ -41,7 +41,7 @@ export class HolderCalls {
   }
 
   /** Follows the change that has just been made, until it is sent. */
-  progress(): () => number | undefined {
+  progress(): () => boolean {
     return this.calls.progress()
   }
 

@@ -158,8 +158,8 @@ export class CacheTables {
     return this.relay?.isPortable === true
   }
 
-  /** In a socket client, returns a number that changes as the holder answers the requests sent so far. */
-  holderProgress(): (() => number | undefined) | undefined {
+  /** In a socket client, returns a function that tells whether the requests so far have moved up. */
+  holderProgress(): (() => boolean) | undefined {
     return this.relay?.progress()
   }
 

@@ -13,7 +13,7 @@ export type TierCallState = 'waiting' | 'buffered' | 'sent' | 'slow' | 'lost' | 
 /** A `set` has a key and tags, a `delete` only a key, and an invalidation no key. */
 export class TierCall<Write = unknown> {
   state: TierCallState = 'waiting'
-  /** The running time at which the call was sent, or an invalidation last saw an earlier `set` move. */
+  /** When the call was sent, or an invalidation last saw an earlier `set` move. */
   since: Millis = 0
   /** The value of a `set`. */
   write: Write | undefined

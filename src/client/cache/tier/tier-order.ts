@@ -99,7 +99,8 @@ export class TierOrder<Write> {
     for (let ahead = this.lastAhead(call, passesKey); ahead; ahead = this.lastAhead(call, passesKey)) {
       if (call.key === undefined) this.waitingInvalidations.add(call)
       call.ahead = ahead
-      call.since = this.startClock()
+      call.since = now()
+      startTicks(this.tick)
       await this.untilChange(ahead, call)
       this.waitingInvalidations.delete(call)
       if (call.ahead === undefined) return
@@ -145,7 +146,8 @@ export class TierOrder<Write> {
       }
     call.ahead = call.wake = undefined
     call.isInDoubt = false
-    call.since = this.startClock()
+    call.since = now()
+    startTicks(this.tick)
     this.inTier.add(call)
     call.setState('sent')
   }
@@ -153,7 +155,7 @@ export class TierOrder<Write> {
   /** Call this whenever the tier responds. */
   noteResponse(call: TierCall<Write>): void {
     const [oldest] = this.inTier
-    if (oldest === call) this.movedAt = pauses.runningTime(now())
+    if (oldest === call) this.movedAt = now()
     this.inTier.delete(call)
   }
 
@@ -167,23 +169,18 @@ export class TierOrder<Write> {
     if (call.state === 'waiting') this.end(call)
   }
 
-  /** Returns the running time. */
-  private startClock(): Millis {
-    startTicks(this.tick)
-    return pauses.runningTime(now())
-  }
-
   private readonly tick = (hasResumed: boolean): void => {
     if (this.inTier.size + this.waitingInvalidations.size === 0) return stopTicks(this.tick)
     if (hasResumed) return
-    const at = pauses.runningTime(now())
+    const at = now()
+    const elapsedSince = (from: Millis) => at - from - pauses.excusedMs(from, at)
     for (const call of this.waitingInvalidations) {
       // A set that is stuck outside the tier, as behind a hung node, must not hold up the other hosts.
       if ([...this.byKey.get(call.ahead?.key)].some(({ state }) => state === 'sent')) call.since = at
-      else if (at - call.since >= slowAfterMs) Object.assign(call, { ahead: undefined }).wake?.()
+      else if (elapsedSince(call.since) >= slowAfterMs) Object.assign(call, { ahead: undefined }).wake?.()
     }
     for (const call of this.inTier) {
-      const silentMs = at - Math.max(call.since, this.movedAt)
+      const silentMs = elapsedSince(Math.max(call.since, this.movedAt))
       if (silentMs >= lostAfterMs && this.inTier.delete(call)) call.setState('lost')
       else if (silentMs >= slowAfterMs && call.state === 'sent') call.setState('slow')
     }

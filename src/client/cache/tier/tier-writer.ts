@@ -24,6 +24,9 @@ export interface TierWrite<T> extends TierSetOptions {
 
 export type Call<T> = TierCall<TierWrite<T>>
 
+/** Whether a value is sent as it is, or so that nobody reads it. */
+type Request = 'write' | 'void'
+
 /** A value stays in the buffer until it is written, because the tier may have an older one. */
 interface Buffered<T> {
   readonly write: TierWrite<T>
@@ -151,13 +154,13 @@ export class TierWriter<T> {
     const failures: unknown[] = []
     call.write = write
     // An invalidation may have overtaken the call already.
-    for (let next = this.repairOf(call, write) ?? 'write'; ; ) {
+    for (let next: Request = this.repairOf(call, write) ?? 'write'; ; ) {
       const sent = call.write
       this.order.markSent(call)
       await this.request(key, sent, next === 'void').catch((error: unknown) => failures.push(error))
       this.order.noteResponse(call)
-      if (call.isInDoubt && call.overtakenBy === undefined && failures.length === 0) continue
-      const repair = this.repairOf(call, sent)
+      const again: Request = failures.length === 0 ? next : 'void'
+      const repair = call.isInDoubt && call.overtakenBy === undefined ? again : this.repairOf(call, sent)
       if (repair === undefined) break
       next = repair
     }
@@ -175,7 +178,7 @@ export class TierWriter<T> {
   }
 
   /** Says how a call that has been overtaken must send the key's last change, which is in its `write`. */
-  private repairOf(call: Call<T>, sent: TierWrite<T> | undefined): 'write' | 'void' | undefined {
+  private repairOf(call: Call<T>, sent: TierWrite<T> | undefined): Request | undefined {
     const { overtakenBy: later } = call
     call.overtakenBy = undefined
     if (later === undefined || (sent ?? call.write) === undefined) return undefined

@@ -27,26 +27,7 @@ export interface KnownFault {
   matches(evidence: Evidence): boolean
 }
 
-export const knownFaults: readonly KnownFault[] = [
-  {
-    name: "Beside hung nodes, a busy thread's change of a cache with a tier outlasts its deadline in its key's queue.",
-    seed: 1_011_498,
-    checks: ['a call waits for nodes that hang'],
-    matches: ({ calls: [call], history }) =>
-      call?.excludesTier === 'key' &&
-      history.tierCalls.some(({ space }) => space === call.space) &&
-      history.disturbances.some(({ kind, client }) => kind === 'busy-client' && client === call.client) &&
-      history.calls.some(
-        ({ client, space, key, excludesTier, start, end }) =>
-          client === call.client &&
-          space === call.space &&
-          key === call.key &&
-          excludesTier === 'key' &&
-          start < call.start &&
-          end > call.start,
-      ),
-  },
-]
+export const knownFaults: readonly KnownFault[] = []
 
 /** The list describes this build, so it excuses nothing if another `build` is tested. */
 export function knownFaultsOf(build: string | undefined): readonly KnownFault[] {
