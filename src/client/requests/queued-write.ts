@@ -148,7 +148,6 @@ export abstract class QueuedWrite<R> implements Waiter {
     this.queue = writes.find(key, hash) ?? writes.create(key, hash)
     this.queue.putBack([this])
     this.deadline.line = this.queue
-    this.deadline.stopWaiting()
     writes.pending.add(this)
     this.queue.resume()
   }

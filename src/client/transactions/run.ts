@@ -86,9 +86,9 @@ class RunningCall implements TransactionCall {
 
   change(versions: Versions, keys: readonly Key[]): ReturnType<TransactionCall['change']> {
     const returned = this.call.change(versions, keys)
-    return returned instanceof Promise
-      ? this.delay.awaitFunction(this.admission.ticket.awaitFunction(returned))
-      : returned
+    if (!(returned instanceof Promise)) return returned
+    this.call.deadline.duringFunction(returned)
+    return this.delay.awaitFunction(this.admission.ticket.awaitFunction(returned))
   }
 }
 

@@ -52,6 +52,16 @@ describe('a line', () => {
     expect([ended.refused, ended.expired]).toEqual([0, 0])
   })
 
+  test('refuses no worker that returns, after a growing number of them has made it long', () => {
+    const { join, run, ended } = startLine()
+    for (let workers = 0; workers < 16; workers++) {
+      join()
+      run(900, 300, 300)
+    }
+    run(60_000, 300, 300)
+    expect([ended.refused, ended.expired]).toEqual([0, 0])
+  })
+
   test('refuses nothing while it stands, nor when it moves again', () => {
     const { run, ended } = startLine()
     run(7_000, 100, 0)
@@ -81,6 +91,31 @@ describe('a line', () => {
     queue.add({ isReady: false, isSettled: false, batch })
     batch.advance(7)
     expect(queue.movedAt).toBe(7)
+  })
+})
+
+describe("while the application's function runs", () => {
+  test('every pause is excused', async () => {
+    const { state, join, block } = startLine()
+    const deadline = join()
+    const returned = Promise.resolve()
+    deadline.duringFunction(returned)
+    for (let turn = 0; turn < 10; turn++) block(1_110)
+    expect(deadline.endsAt(state.now)).toBe(deadline.earliestEnd + 10_000)
+    await returned
+    for (let turn = 0; turn < 10; turn++) block(1_110)
+    expect(deadline.endsAt(state.now)).toBe(deadline.earliestEnd + 11_000)
+  })
+
+  test('a call that is part of a burst moves with that burst, and no other call does', () => {
+    const { state, join } = startLine()
+    const [done, running, writing, single] = Array.from({ length: 4 }, () => join(new Line()))
+    for (const deadline of [done, running, writing]) deadline.startWaiting('b\0k', state.now)
+    for (const deadline of [running, single]) deadline.duringFunction(new Promise(() => {}))
+    state.now += 50
+    done.end(true)
+    const gained = [running, writing, single].map((each) => each.endsAt(state.now) - each.earliestEnd)
+    expect(gained).toEqual([50, 0, 0])
   })
 })
 

@@ -2,7 +2,7 @@
 // burst has one peak, even if each success starts its item's next step, whereas an overload keeps reaching
 // new ones. All times are running times (pause-clock.ts), unless noted.
 //
-// Invariant: a backlog only decides what is refused. It moves no deadline.
+// Invariant: a success lets one more call join without a new peak.
 
 import { Chain, type Link } from '../../../base/chain.js'
 import type { Millis } from '../../../base/units.js'
@@ -16,13 +16,13 @@ export interface WaitingCall extends Link<WaitingCall> {
 const gapMsMax: Millis = 2_000
 /** A queue is short while its oldest call has waited for less than this share of its timeout. */
 export const shortShare = 0.1
-/** A queue that keeps growing is too long for a call that would wait for this share of its timeout. */
-export const queueShare = 0.6
 
 export class Backlog {
   readonly calls = new Chain<WaitingCall>()
   /** True from a refusal on arrival until the queue is short again. No timeout is extended meanwhile. */
   isOverloaded = false
+  /** The real time of the last success. */
+  servedAt: Millis = 0
   private refusedAt: Millis = Number.NEGATIVE_INFINITY
   /** How many more calls can join without a new peak. */
   private belowPeak = 0
@@ -33,6 +33,10 @@ export class Backlog {
   /** Whether the queue has grown for longer than a timeout. */
   get isSustained(): boolean {
     return this.grownMs > (this.calls.first?.timeoutMs ?? 0)
+  }
+
+  get isAtPeak(): boolean {
+    return this.belowPeak === 0
   }
 
   /**

@@ -76,6 +76,7 @@ export class Deadlines {
     backlog.remove(call, isSuccess)
     if (backlog.calls.size === 0) this.backlogs.delete(bucket)
     if (!isSuccess) return
+    backlog.servedAt = this.now()
     // A vacancy lasts for two ticks at most, so that a burst that has drained cannot hide a later overload.
     if (this.tickedAt !== this.pauses.tickedAt) {
       this.vacancies = Math.min(this.vacancies, this.successesInTick)
@@ -105,6 +106,8 @@ export class CallDeadline implements Deadline, WaitingCall {
   private excusedMs: Millis = 0
   private pausesFrom: Millis
   private pausedBefore: Millis
+  /** The total of the pauses when the application's function started, while it is running. */
+  private pausedBeforeFunction: Millis | undefined = undefined
   private suspendedAt: Millis | undefined = undefined
 
   constructor(
@@ -157,7 +160,9 @@ export class CallDeadline implements Deadline, WaitingCall {
   private pausesExcused(at: Millis): Millis {
     const { pauses } = this.thread
     const pausedMs = pauses.pausedMs(at) - this.pausedBefore
-    return pausedMs <= 0 ? 0 : Math.min(pausedMs, this.excusedMs + pauses.excusedMs(this.pausesFrom, at))
+    if (pausedMs <= 0) return 0
+    const inFunctionMs = pauses.pausedMs(at) - (this.pausedBeforeFunction ?? Number.POSITIVE_INFINITY)
+    return Math.min(pausedMs, this.excusedMs + Math.max(inFunctionMs, pauses.excusedMs(this.pausesFrom, at)))
   }
 
   blockedMs(at: Millis): Millis {
@@ -167,7 +172,8 @@ export class CallDeadline implements Deadline, WaitingCall {
 
   /** Takes a place behind the calls of `line`. Returns false if the line refuses it. */
   joinLine(at: Millis): boolean {
-    this.place = this.line?.join(this.timeoutMs, this.thread.pauses, at)
+    const waitMsMax = this.kind === 'elastic' ? this.timeoutMs : this.timeoutMs / 2
+    this.place = this.line?.join(this.timeoutMs, waitMsMax, this.thread.pauses, at)
     return this.place !== undefined
   }
 
@@ -193,6 +199,7 @@ export class CallDeadline implements Deadline, WaitingCall {
 
   private followLine(): void {
     if (this.line !== undefined && this.isWaiting) this.moveTo(this.line.movedAt)
+    if (this.pausedBeforeFunction !== undefined) this.moveTo(this.backlog?.servedAt ?? 0)
   }
 
   private moveTo(time: Millis): void {
@@ -216,6 +223,21 @@ export class CallDeadline implements Deadline, WaitingCall {
     if (stepMs <= 0) return
     this.excusedMs = Math.max(this.pausesExcused(at), this.excusedMs + stepMs)
     this.pausesFrom = at
+  }
+
+  /**
+   * Follows an asynchronous function of the application, which needs no node, so all pauses are excused. The
+   * functions of a burst may wait for each other, as for a pool, so they move with their backlog.
+   */
+  duringFunction(returned: Promise<unknown>): void {
+    const pausedBefore = this.thread.pauses.pausedMs(this.thread.now())
+    this.pausedBeforeFunction = pausedBefore
+    const end = () => {
+      this.followLine()
+      this.pausedBeforeFunction = undefined
+      this.noteResponse(pausedBefore)
+    }
+    returned.then(end, end)
   }
 
   /** Leaves out the time until `resume`, which the call spends in a cache's tier or behind one. */

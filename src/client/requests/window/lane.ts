@@ -7,7 +7,7 @@
 import { Chain, type Link } from '../../../base/chain.js'
 import type { Key, Millis } from '../../../base/units.js'
 import type { Message } from '../../../core/protocol/envelope.js'
-import { queueShare, shortShare } from './backlog.js'
+import { shortShare } from './backlog.js'
 import type { Deadline } from './deadline.js'
 
 /** An update or a transaction, which passes through a window as a whole (../call-window.ts). */
@@ -70,7 +70,8 @@ const reserveMsMax: Millis = 500
 const claimShareMax = 0.75
 /** Queues at the nodes can suddenly grow by this multiple, when refusals start to compete for the CPU. */
 const queueMargin = 2
-/** After its first refusal, a queue is kept to this share of a timeout. */
+/** A sustained queue is too long from this share of a timeout, and is then kept to the smaller share. */
+const queueShare = 0.6
 const overloadedQueueShare = 0.4
 
 export class Lane {

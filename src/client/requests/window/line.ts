@@ -5,7 +5,7 @@
 // stands.
 
 import type { Millis } from '../../../base/units.js'
-import { Backlog, queueShare, type WaitingCall } from './backlog.js'
+import { Backlog, type WaitingCall } from './backlog.js'
 import type { PauseClock } from './pause-clock.js'
 
 export interface LinePlace extends WaitingCall {
@@ -26,16 +26,16 @@ export class Line {
     if (at > this.ownMovedAt) this.ownMovedAt = at
   }
 
-  /** Returns undefined if the call is refused. */
-  join(timeoutMs: Millis, pauses: PauseClock, at: Millis): LinePlace | undefined {
+  /** Returns undefined if the call would make the line longer than ever, and wait for over `waitMsMax`. */
+  join(timeoutMs: Millis, waitMsMax: Millis, pauses: PauseClock, at: Millis): LinePlace | undefined {
     this.backlog ??= new Backlog()
     const { backlog, served } = this
     const joinedAt = pauses.runningTime(at)
     const first = backlog.calls.first as LinePlace | undefined
     const servedSince = served - (first?.servedBefore ?? served)
-    if (first !== undefined && servedSince > 0 && backlog.isSustained) {
+    if (first !== undefined && servedSince > 0 && backlog.isSustained && backlog.isAtPeak) {
       const waitMs = (backlog.calls.size * (joinedAt - first.joinedAt)) / servedSince
-      if (waitMs > queueShare * timeoutMs) return undefined
+      if (waitMs > waitMsMax) return undefined
     }
     const place = { timeoutMs, joinedAt, servedBefore: served, previous: undefined, next: undefined }
     backlog.add(place, pauses.tickedAt, servedSince === 0)
