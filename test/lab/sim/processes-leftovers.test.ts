@@ -22,7 +22,7 @@ async function leftoversOf(act) {
   const thread = system.spawn('client', { instantiate: () => variables, switchTo() {}, save() {}, defines })
   const client = { thread, cluster: {} }
   const history = new History(() => {})
-  const call = (work) => history.record(client, { space: 'cache', name: 'set', key: 'k' }, work)
+  const call = (work, name = 'set') => history.record(client, { space: 'cache', name, key: 'k' }, work)
   watchLeftovers(client, history, (check, text) => reports.push(`${check}: ${text}`))
   thread.post(1, () => call(() => {}).then(() => act({ ...client, variables, call })))
   thread.post(2 * idleMs, () => thread.exit())
@@ -71,6 +71,16 @@ describe.runIf(process.platform === 'linux')('after its calls have ended, a thre
       })
     expect(await withOpenCalls(20)).toEqual([])
     expect(await withOpenCalls(2)).toHaveLength(2)
+  })
+
+  it('may hold the values of its latest loads, whose writes may still be in flight', async () => {
+    const after = (name) =>
+      leftoversOf(({ cluster, call }) => {
+        cluster.queue = new Backlog(values(20))
+        for (let count = 0; count < 20; count++) void call(() => {}, name)
+      })
+    expect(await after('load')).toEqual([])
+    expect(await after('set')).toHaveLength(1)
   })
 
   it('must have no referenced timer when it exits', async () => {

@@ -10,6 +10,8 @@ import { type Reached, reachableObjects } from './system/heap.js'
 
 /** The time that the library gets to clean up after a call. */
 const cleanupMs: Millis = 1_000
+/** A load answers its calls before its write has ended, which beside a hung node may take this long. */
+const loadMsMax: Millis = 8_000
 const pollMs: Millis = 250
 /** A thread that has been idle for this long has been checked. */
 export const idleMs: Millis = cleanupMs + pollMs
@@ -43,8 +45,11 @@ export function watchLeftovers(client: Client, history: History, fail: Fail): vo
     // Beside a long fault, a thread is rarely idle. Each of its recent calls accounts for a value per place.
     if (!ended.some(({ outcome }) => recent === 0 || outcome !== 'ok')) return
     checkedUntil = until
+    const loads = callsAfter(until - loadMsMax).filter(
+      ({ name, endedAt }) => name === 'load' && endedAt <= until,
+    )
     for (const [place, count] of heldValues(reachableObjects(thread, client.cluster))) {
-      if (count <= recent + reusedBuffersMax) continue
+      if (count <= recent + loads.length + reusedBuffersMax) continue
       const text = `${thread.name} has ${recent} recent calls at ${system.now.toFixed(1)}, but ${count} values in ${place}`
       fail('a queue holds the values of calls that have ended', text)
     }
