@@ -22,7 +22,8 @@ export type ContextToken = string
 export interface ReadOptions extends RequestOptions {
   /**
    * Adds an `explanation` to the result or error of a `get`: which nodes were asked, what each replied and
-   * when, and which version won. The call waits 20 to 200 ms longer, for late responses.
+   * when, and which version won. The call waits 20 to 200 ms longer, for late responses,
+   * and up to 1.3 seconds longer if a node hangs.
    * @defaultValue false
    */
   readonly explain?: boolean | undefined
@@ -51,7 +52,8 @@ export interface ReadOptions extends RequestOptions {
 export interface WriteOptions extends RequestOptions {
   /**
    * Adds an `explanation` to the result or error of a `put`, `update` or `delete`: which nodes were asked,
-   * and what each replied and when. The call waits 20 to 200 ms longer, for late responses.
+   * and what each replied and when. The call waits 20 to 200 ms longer, for late responses,
+   * and up to 1.3 seconds longer if a node hangs.
    * @defaultValue false
    */
   readonly explain?: boolean | undefined
