@@ -12,7 +12,7 @@ const cluster = await openShared({ conflicts })
 function holdQueue(name: string, step: () => Promise<unknown>): Promise<void> {
   const bucket = cluster.bucket(name) as unknown as Internals
   const { key, hash } = bucket.writes.locate('job')
-  const queue = bucket.core.current.requests.writes.create(key, hash).occupy()
+  const queue = bucket.core.current.requests.writes.create(key, hash).occupy({})
   return step().then(() => queue.release())
 }
 

@@ -1,0 +1,24 @@
+// Seeds in which the simulation of processes finds a fault of the caches of version 0.8.0.
+
+import { describe, expect, it } from 'vitest'
+import { runProcesses } from '../../../dist/lab/sim/processes/run-processes.js'
+
+const pinned = [
+  // The sets of a busy key waited ever longer beside a slow tier.
+  1_050_557,
+  // A set stayed in the tier after its thread had cleared the cache.
+  1_031_813,
+  // Each waiting process loaded an oversized value again.
+  1_030_328,
+  // The tier lost a set that nothing had superseded.
+  1_020_302,
+  // A silent tier kept a closed process alive.
+  1_020_686,
+]
+
+describe.runIf(process.platform === 'linux')('a simulated cache', () => {
+  it.each(pinned)('keeps every guarantee in seed %i', async (seed) => {
+    const { violations } = await runProcesses(seed)
+    expect(violations, `ringspun sim --processes --seeds ${seed}`).toEqual([])
+  })
+})
