@@ -245,8 +245,10 @@ function checkSingleFlight(
     // A value that fits may be evicted before the waiting call has read it.
     const isShared = hasRoom || bytes.get(first.writes ?? nothing) === oversizedBytes
     if (!overlaps && !(hasWaited && isShared && caller.name !== 'reload')) continue
-    // A memoized call keeps the token that it has read, and loads with different tokens do not wait.
-    const hasOlderStart = caller.start < load.caller.start && (!overlaps || caller.name === 'cached')
+    // A memoized call keeps the token that it has read, and loads with different tokens do not wait. A batch
+    // takes its leases before it calls its loader, so a change may revoke one in between.
+    const startsLate = caller.name === 'cached' || caller.name === 'getOrSetMany'
+    const hasOlderStart = caller.start < load.caller.start && (!overlaps || startsLate)
     const since = hasOlderStart ? caller : load.caller
     if (history.during(since.startedAt, second.startedAt).length > 0) continue
     const mayRevoke = ({ start, end, outcome }: Call) =>
