@@ -15,6 +15,7 @@ import {
   type Conflicts,
   type Dot,
   isLastWriteWins,
+  lastWriteWinsBit,
   type Sibling,
   type StoredObject,
   type VersionVector,
@@ -104,23 +105,29 @@ function mergeTyped(local: StoredObject, incoming: StoredObject, conflicts: Conf
   if (order !== 0) return order > 0 ? wins(incoming, theirs, local) : wins(local, mine, incoming)
   const value = mergeValues(mine.value, theirs.value)
   const latest = isLater(theirs, mine) ? theirs : mine
-  const encoding = Math.max(mine.encoding, theirs.encoding)
+  const encoding = mergedEncoding(mine, theirs)
   const { dot, stamp } = latest
   const { actor, counter } = dot
   const clock = isLatestOnly
     ? [{ actor, counter, time: timestampSeconds(stamp) }]
-    : join(local.clock, incoming.clock)
+    : mergedClock(local, incoming, [{ ...latest, encoding }])
   const isResult = (object: StoredObject, sibling: Sibling) =>
     value === sibling.value &&
     encoding === sibling.encoding &&
     !isLater(latest, sibling) &&
     (isLatestOnly || clock === object.clock)
-  if (isResult(local, mine)) return local
-  if (isResult(incoming, theirs)) return incoming
+  if (isResult(local, mine)) return isLatestOnly ? withOnly(local, mine) : local
+  if (isResult(incoming, theirs)) return isLatestOnly ? withOnly(incoming, theirs) : incoming
   const type = mine.type as DataType
   const { expires } = originAndExpiry(value)
   const sibling = { dot, stamp, expires, deleted: isEmptied(type, value), encoding, value, type }
   return { clock, siblings: [sibling] }
+}
+
+/** The later version determines the conflict mode, as it does for plain values (mode.ts). */
+function mergedEncoding(a: Sibling, b: Sibling): number {
+  const mode = isLater(a, b) ? a.encoding : isLater(b, a) ? b.encoding : a.encoding | b.encoding
+  return Math.max(a.encoding & ~lastWriteWinsBit, b.encoding & ~lastWriteWinsBit) | (mode & lastWriteWinsBit)
 }
 
 /**

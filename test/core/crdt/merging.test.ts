@@ -10,6 +10,7 @@ import { fieldOf, namesOf, numberOfCounter } from '../../../dist/core/crdt/read.
 import { noEvent, replacement } from '../../../dist/core/crdt/replacement.js'
 import { compareItems, dataTypes, decodeTyped, encodeTyped } from '../../../dist/core/crdt/typed-value.js'
 import { merge } from '../../../dist/core/versions/merge.js'
+import { conflictsOf } from '../../../dist/core/versions/mode.js'
 import type { Conflicts, StoredObject } from '../../../dist/core/versions/object.js'
 import { encodeObject } from '../../../dist/core/versions/object-codec.js'
 import { runs } from '../../support/runs.js'
@@ -105,6 +106,45 @@ describe('replicas of a CRDT', () => {
         expect(new Set(replicas.copies.map(bytesOf)).size).toBe(1)
       }),
       { numRuns: runs(5_000) },
+    )
+  })
+})
+
+describe('after a change of the conflict mode', () => {
+  const onNode = (local: StoredObject, incoming: StoredObject) =>
+    merge(local, incoming, conflictsOf(incoming, local))
+
+  it('the first operation leaves all replicas of a counter equal', () => {
+    const replicas = new Replicas(2)
+    replicas.put(0, '5')
+    replicas.operate(0, adding(1))
+    const before = replicas.copies[0] as StoredObject
+    replicas.conflicts = 'siblings'
+    const after = replicas.operate(0, adding(1))?.object as StoredObject
+    expect(conflictsOf(replicas.copies[0] as StoredObject)).toBe('siblings')
+    expect(bytesOf(onNode(before, after))).toBe(bytesOf(replicas.copies[0]))
+  })
+
+  it('copies to which an earlier release has given different clocks converge', () => {
+    const plain = new Replicas(1).operate(0, adding(1))?.object as StoredObject
+    const longer = { clock: [...plain.clock, { actor: 7, counter: 1, time: 0 }], siblings: plain.siblings }
+    expect(bytesOf(onNode(longer, plain))).toBe(bytesOf(onNode(plain, longer)))
+  })
+
+  it('replicas converge after any sequence of puts, operations and deletes', () => {
+    const phases = fc.array(steps(add, inSet, put, expire), { minLength: 2, maxLength: 3 })
+    fc.assert(
+      fc.property(phases, (all) => {
+        const replicas = new Replicas(nodes)
+        for (const [at, phase] of all.entries()) {
+          replicas.conflicts = at % 2 === 0 ? 'last-write-wins' : 'siblings'
+          for (const step of phase) take(replicas, step)
+        }
+        let copies = replicas.copies.filter((copy) => copy !== undefined)
+        for (let round = 0; round < 3; round++) copies = copies.map((copy) => copies.reduce(onNode, copy))
+        expect(new Set(copies.map(bytesOf)).size).toBeLessThan(2)
+      }),
+      { numRuns: runs(2_000) },
     )
   })
 })

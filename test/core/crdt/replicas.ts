@@ -20,7 +20,8 @@ export class Replicas {
   readonly sent: StoredObject[] = []
   wall = begin
   private events = 0
-  private readonly conflicts: Conflicts
+  /** The bucket's mode, which applies to later writes. */
+  conflicts: Conflicts
 
   constructor(nodes: number, conflicts: Conflicts = 'last-write-wins') {
     this.conflicts = conflicts
