@@ -284,7 +284,8 @@ async function readStoredPage(
     timeoutOf(waits, core.current),
     waits.signal,
   )
-  return response as ScanResponse
+  // A replica that has dropped the old generation counts toward r, so the others may all be outdated.
+  return bucket.prefix === own ? (response as ScanResponse) : pageOf([], form, undefined)
 }
 
 /** The timeout for one page. A node that is busy with other requests may take several seconds. */
