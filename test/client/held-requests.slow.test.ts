@@ -90,7 +90,7 @@ test('only the late writes that block another write, or that a transaction can r
   const { requests, sent } = open(70)
   const write = (key: string) => {
     const message = { ...put(key), exact: true }
-    const queue = requests.writes.create(message.key, message.hash).occupy()
+    const queue = requests.writes.create(message.key, message.hash).occupy({})
     requests.sendWrite(message, 60_000, undefined, { onResponse() {} }, queue).catch(() => {})
     return queue
   }
