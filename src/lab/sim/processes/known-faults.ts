@@ -36,13 +36,6 @@ function callsBeside(call: Call, history: History): Call[] {
 
 export const knownFaults: readonly KnownFault[] = [
   {
-    name: 'A get that is in flight while its bucket is cleared can return a value that was already overwritten.',
-    seed: 1_000_089,
-    checks: ['a read is older than a write', 'writes take effect out of call order'],
-    matches: ({ calls: [, , read], history }) =>
-      read?.name === 'get' && callsBeside(read, history).some(({ name }) => name === 'clearBucket'),
-  },
-  {
     name: "Beside a waiting delete, a get can read the older of two sets from the thread's write-behind tier.",
     seed: 1_000_070,
     checks: ['writes take effect out of call order'],
