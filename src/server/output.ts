@@ -197,12 +197,22 @@ export class Output implements ReplyAccount {
     return this.progress.idleSeconds < this.limits.outputStallSecondsMaxTight
   }
 
-  /** Called once a second. Returns true when the client has read nothing for too long. */
+  get isSlow(): boolean {
+    return this.progress.stalledSeconds >= this.limits.outputStallSecondsMaxTight
+  }
+
+  /** Whether a reply that waits for memory is behind a client that is returning it. */
+  get isWaitEnding(): boolean {
+    return this.unsentBytes === 0 && this.budget.isBeingRepaid
+  }
+
+  /** Called once a second. Returns true when the client has read too little for too long. */
   isStuck(now: Millis, isClosing: boolean, input: ReadAhead, queues: SendQueues): boolean {
     const { outputBytesMax, outputStallMsMax, readAheadStallSecondsMax } = this.limits
     const { progress, isTight } = this
     const mustRead = isClosing || this.unreadBytes > outputBytesMax
     progress.check(this.unsentBytes > 0, isTight || mustRead || input.isScarce, queues)
+    if (this.budget.mustShed(this)) return true
     if (progress.idleSeconds === 0) {
       this.progressAt = now
       this.overBudgetSeconds = 0

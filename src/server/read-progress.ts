@@ -9,6 +9,8 @@ import type { SendQueues } from '../base/system/send-queues.js'
 export class ReadProgress {
   /** For how many checks in a row the client has had replies waiting, and has read none of them. */
   idleSeconds = 0
+  /** For how many checks in a row the client has had replies waiting, and no write has completed. */
+  stalledSeconds = 0
   private hasWritten = false
   /** The bytes that the kernel held when it was last asked, unless a write has completed since. */
   private kernelBytes: number | undefined
@@ -27,6 +29,7 @@ export class ReadProgress {
     const before = this.kernelBytes
     const isStalled = hasUnsent && !this.hasWritten
     this.hasWritten = false
+    this.stalledSeconds = isStalled ? this.stalledSeconds + 1 : 0
     if (!isStalled) this.kernelBytes = undefined
     else if (isNeeded || before === undefined) this.kernelBytes = queues.bytesOf(this.socket) ?? before
     this.idleSeconds = isStalled && this.kernelBytes === before ? this.idleSeconds + 1 : 0

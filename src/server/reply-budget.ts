@@ -10,11 +10,14 @@
 //
 // Invariant: no connection waits forever. The oldest request of the overdrawn account can always continue,
 // and a client that holds memory without reading is disconnected (output.ts). One that reads slowly is kept,
-// so a wait for its right to overdraw has a deadline.
+// so a wait for its right to overdraw has a deadline. If slow readers exhaust the budget, nobody could be
+// served, so they are disconnected until it is normal again.
 
 export interface ReplyAccount {
   /** Changed only by `ReplyBudget.charge`. */
   bytes: number
+  /** Whether its client reads too little to return any memory. */
+  readonly isSlow: boolean
   /** Called when memory was freed, after `waitForMemory`. */
   readonly wake: () => void
 }
@@ -27,6 +30,7 @@ export class ReplyBudget {
   /** The waiting accounts, in the order in which they started to wait. */
   private readonly waiting = new Set<ReplyAccount>()
   private isWakeScheduled = false
+  private isShedding = false
 
   constructor(private readonly bytesMax: number) {}
 
@@ -36,6 +40,18 @@ export class ReplyBudget {
 
   get isExhausted(): boolean {
     return this.countedBytes >= this.bytesMax
+  }
+
+  /** Whether the account that has the right to overdraw is returning its memory. */
+  get isBeingRepaid(): boolean {
+    return this.overdrawn?.isSlow === false
+  }
+
+  /** Whether the account must be closed although its client reads. */
+  mustShed(account: ReplyAccount): boolean {
+    if (!account.isSlow) return false
+    this.isShedding ||= this.isExhausted
+    return this.isShedding && this.isTightFor(account)
   }
 
   /** Whether other connections need the memory that this account holds. */
@@ -60,6 +76,7 @@ export class ReplyBudget {
     const change = bytes - account.bytes
     account.bytes = bytes
     this.totalBytes += change
+    if (this.countedBytes <= this.bytesMax / 2) this.isShedding = false
     if (change < 0) this.wakeAll()
   }
 

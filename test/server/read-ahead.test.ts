@@ -168,6 +168,22 @@ describe.runIf(process.platform === 'linux')('beside a slow reader', () => {
     expect(lines).toEqual([])
   })
 
+  test('a reply keeps waiting behind a reader whose writes complete', async () => {
+    const { client, check, lines, budget } = await startLargeReplies()
+    vi.spyOn(budget.overdrawn, 'isSlow', 'get').mockReturnValue(false)
+    await readSlowly(check, 45, client)
+    expect(lines).toEqual([])
+  })
+
+  test('a reader is disconnected once the budget is exhausted, so that others are served', async () => {
+    const { client, check, lines, budget } = await startLargeReplies()
+    await readSlowly(check, 5, client)
+    expect(lines).toEqual([])
+    budget.charge({ bytes: 0 }, 4 * MiB)
+    await readSlowly(check, 1, client)
+    expect(lines).toEqual([expect.stringContaining('has not read')])
+  })
+
   test('a reader that stops is disconnected, and the waiting reply is sent', async () => {
     const { client, other, check, lines } = await startLargeReplies()
     await readSlowly(check, 5, client)
@@ -217,6 +233,18 @@ test('a pipeline that is denied memory has a deadline, but a paused client witho
   await expect.poll(() => server.connections, quickly).toBe(1)
   expect(lines).toHaveLength(1)
   paused.socket.destroy()
+})
+
+test('slow readers are shed from an exhausted budget until half of it is free', () => {
+  const budget = new ReplyBudget(4 * MiB)
+  const [fast, ...slow] = [false, true, true, true].map((isSlow) => ({ bytes: 0, isSlow, wake: () => {} }))
+  const shed = () => [fast, ...slow].filter((each) => budget.mustShed(each) && !budget.charge(each, 0)).length
+  for (const each of slow) budget.charge(each, MiB)
+  expect(shed()).toBe(0)
+  budget.charge(fast, MiB)
+  expect(shed()).toBe(2)
+  budget.charge(fast, 2 * MiB)
+  expect(shed()).toBe(0)
 })
 
 test('the memory of readers does not count against blocking clients, but the total is bounded', () => {
