@@ -246,8 +246,8 @@ function checkSingleFlight(
     const isShared = hasRoom || bytes.get(first.writes ?? nothing) === oversizedBytes
     if (!overlaps && !(hasWaited && isShared && caller.name !== 'reload')) continue
     // A memoized call keeps the token that it has read, and loads with different tokens do not wait. A batch
-    // takes its leases before it calls its loader, so a change may revoke one in between.
-    const startsLate = caller.name === 'cached' || caller.name === 'getOrSetMany'
+    // or a reload takes its leases before it calls its loader, so a change may revoke one in between.
+    const startsLate = ['cached', 'getOrSetMany', 'reload'].includes(caller.name)
     const hasOlderStart = caller.start < load.caller.start && (!overlaps || startsLate)
     const since = hasOlderStart ? caller : load.caller
     if (history.during(since.startedAt, second.startedAt).length > 0) continue
