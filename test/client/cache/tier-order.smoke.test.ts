@@ -221,6 +221,22 @@ describe.concurrent('a write-behind tier', () => {
     await expect.poll(stored).toEqual(result)
   })
 
+  test.each([
+    ['delete a', (cache) => cache.delete('a')],
+    ['invalidate', (cache) => cache.clear()],
+  ])('is not read for a discarded value until "%s" has ended', async (call, change) => {
+    const { cache, hold, sent } = open({ writes: { behind: 50 } })
+    await cache.set('a', 1)
+    await sent('set 1')
+    const release = hold(call)
+    await cache.set('a', 2, { ttl: 1 })
+    const changed = change(cache)
+    await sleep(5)
+    expect(await cache.get('a')).toBeUndefined()
+    release()
+    await changed
+  })
+
   test('receives a value again at the next flush if it has not responded', async () => {
     const { cache, hold, sent, stored } = open(behind)
     hold('set 1')

@@ -14,6 +14,8 @@ const pinned = [
   1_020_302,
   // A silent tier kept a closed process alive.
   1_020_686,
+  // While a delete waited, a get read a value that a discarded write-behind value had replaced.
+  1_000_070,
 ]
 
 describe.runIf(process.platform === 'linux')('a simulated cache', () => {

@@ -76,10 +76,14 @@ export class TierWriter<T> {
   }
 
   async remove(call: Call<T>, key: string): Promise<void> {
-    this.unbuffer(key)
-    if (this.tier.delete === undefined) return this.order.withdraw(call)
-    await this.order.waitForTurn(call)
-    await this.send(call, key, undefined)
+    const forget = this.discard(key)
+    try {
+      if (this.tier.delete === undefined) return this.order.withdraw(call)
+      await this.order.waitForTurn(call)
+      await this.send(call, key, undefined)
+    } finally {
+      forget()
+    }
   }
 
   removeLoaded(key: string): Promise<void> {
@@ -88,11 +92,12 @@ export class TierWriter<T> {
 
   async invalidate(tags: readonly string[] | undefined, how: How, onEnded: () => void): Promise<void> {
     const call = this.order.enter(undefined, tags)
+    const discarded: (() => void)[] = []
     for (const key of this.behind.size === 0 ? [] : this.order.keysCoveredBy(call)) {
       const buffered = this.behind.get(key)
       if (!buffered?.call.isInvalidated) continue
       // The key's previous value may lack the tags, so this one must replace it first.
-      if (tags === undefined) this.unbuffer(key)
+      if (tags === undefined) discarded.push(this.discard(key))
       else void this.flushKey(key, buffered)
     }
     await this.order.waitForTurn(call)
@@ -101,13 +106,14 @@ export class TierWriter<T> {
       await this.tier.invalidate?.(tags, how)
     } finally {
       this.order.noteResponse(call)
+      for (const forget of discarded) forget()
       onEnded()
       this.order.end(call)
     }
   }
 
   private buffer(call: Call<T>, key: string, write: TierWrite<T>): void {
-    this.unbuffer(key)
+    this.discard(key)
     const buffered = { write, call }
     this.behind.set(key, buffered)
     call.setState('buffered')
@@ -115,10 +121,12 @@ export class TierWriter<T> {
     else this.timer ??= setTimeout(() => void this.flush(), this.behindMs)
   }
 
-  private unbuffer(key: string): void {
-    const call = this.behind.get(key)?.call
-    if (call?.state === 'buffered') this.order.end(call)
-    this.behind.delete(key)
+  /** Cancels a buffered value. It keeps hiding the tier's older one until the returned function is called. */
+  private discard(key: string): () => void {
+    const buffered = this.behind.get(key)
+    if (buffered?.call.state === 'buffered') this.order.end(buffered.call)
+    if (buffered !== undefined) buffered.call.isInvalidated = true
+    return () => this.behind.get(key) === buffered && this.behind.delete(key)
   }
 
   /** Writes all buffered values. */
@@ -146,7 +154,7 @@ export class TierWriter<T> {
     await this.order.waitForTurn(call)
     if (call.state === 'ended') return
     await this.send(call, key, write).catch((error: unknown) => tierFailed(this.cache, 'set', error))
-    if (this.behind.get(key) === buffered) this.unbuffer(key)
+    if (this.behind.get(key) === buffered) this.discard(key)()
   }
 
   /** Sends a `set`, or without a value a `delete`, and repairs the key if that may be out of order. */

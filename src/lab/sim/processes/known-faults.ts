@@ -27,24 +27,7 @@ export interface KnownFault {
   matches(evidence: Evidence): boolean
 }
 
-/** The calls of the same bucket or cache that were open at some time during this one. */
-function callsBeside(call: Call, history: History): Call[] {
-  return history.calls.filter(
-    ({ space, start, end }) => space === call.space && start < call.end && call.start < end,
-  )
-}
-
-export const knownFaults: readonly KnownFault[] = [
-  {
-    name: "Beside a waiting delete, a get can read the older of two sets from the thread's write-behind tier.",
-    seed: 1_000_070,
-    checks: ['writes take effect out of call order'],
-    matches: ({ calls: [, , read], history }) =>
-      read?.name === 'get' &&
-      read.key.endsWith(`@${read.client.thread.name}`) &&
-      callsBeside(read, history).some(({ name, key }) => name === 'delete' && key === read.key),
-  },
-]
+export const knownFaults: readonly KnownFault[] = []
 
 /** The list describes this build, so it excuses nothing if another `build` is tested. */
 export function knownFaultsOf(build: string | undefined): readonly KnownFault[] {
