@@ -2,7 +2,6 @@
 
 import { setImmediate } from 'node:timers/promises'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { SendQueues } from '../../dist/base/system/send-queues.js'
 import { Output } from '../../dist/server/output.js'
 import { ReadAhead, ReadAheadBudget } from '../../dist/server/read-ahead.js'
 import { ReadProgress } from '../../dist/server/read-progress.js'
@@ -91,21 +90,13 @@ test.runIf(process.platform === 'linux')(
   'a client that reads too slowly to complete a write is kept',
   async () => {
     const push = vi.spyOn(ReadAhead.prototype, 'push')
-    const send = vi.spyOn(Output.prototype, 'send')
     onTestFinished(() => void vi.restoreAllMocks())
     const { client, check, lines } = await start({ readAheadBytesMax: MiB })
     client.send(pipeline)
     await expect.poll(() => push.mock.contexts[0]?.isOverBudget, quickly).toBe(true)
-    const queued = () => new SendQueues().bytesOf(send.mock.contexts[0].socket)
     for (let round = 0; round < 3; round++) {
-      check(20)
-      const before = queued()
-      await expect
-        .poll(() => {
-          client.socket.read(16_384)
-          return queued()
-        }, quickly)
-        .not.toBe(before)
+      await readSlowly(check, 1, client)
+      check(19)
     }
     expect(lines).toEqual([])
     client.socket.destroy()
