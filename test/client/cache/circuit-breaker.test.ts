@@ -1,10 +1,10 @@
 // Tests when the circuit breaker of caches opens and closes. The tests run its timer's callback themselves.
 
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { CircuitBreaker } from '../../../dist/client/cache/thread/circuit-breaker.js'
+import { CircuitBreaker, holder } from '../../../dist/client/cache/thread/circuit-breaker.js'
 
-/** Returns a breaker that is waiting for node 1, which hangs. Node 2 responds. */
-function waitingBreaker() {
+/** Returns a breaker that is waiting for node 1, which hangs. Node 2 responds if the holder does. */
+function waitingBreaker(probeHolder?: () => Promise<string>) {
   let resume = () => {}
   const resumed = new Promise<string>((resolve) => {
     resume = () => resolve('response')
@@ -13,8 +13,9 @@ function waitingBreaker() {
   const log = vi.fn()
   const probes = new Map([
     [1, () => resumed],
-    [2, async () => 'response'],
+    [2, probeHolder ?? (async () => 'response')],
   ])
+  if (probeHolder !== undefined) probes.set(holder, probeHolder)
   const breaker = new CircuitBreaker(() => probes, log)
   const pass = async (ms: number) => {
     for (let time = 0; time < ms; time += 100) await breaker['tick']()
@@ -43,6 +44,33 @@ test('the breaker stays closed for a busy node that answers other requests', asy
     await breaker.guard(1, async () => 'value')
   }
   expect(log).not.toHaveBeenCalled()
+})
+
+test("a socket client does not blame a node for the holder's backlog", async () => {
+  let catchUp = () => {}
+  const backlog = new Promise<string>((resolve) => {
+    catchUp = () => resolve('response')
+  })
+  const { breaker, log, pass } = waitingBreaker(() => backlog)
+  for (let second = 0; second < 10; second++) {
+    await pass(1_000)
+    await breaker.guard(holder, async () => 'an earlier response')
+  }
+  expect(log).not.toHaveBeenCalled()
+  catchUp()
+  await pass(100)
+  expect(breaker.isOpen(1)).toBe(false)
+  await pass(2_000)
+  expect([breaker.isOpen(1), breaker.isOpen(holder)]).toEqual([true, false])
+})
+
+test.each([
+  ['responds', async () => 'response'],
+  ['hangs', () => new Promise<string>(() => {})],
+])('a socket client whose holder %s gives up on a silent node after two seconds', async (_, probeHolder) => {
+  const { breaker, pass } = waitingBreaker(probeHolder)
+  await pass(2_000)
+  expect(breaker.isOpen(1)).toBe(true)
 })
 
 test('between two holders, the breaker opens for all nodes once a call has waited, and blames none', async () => {

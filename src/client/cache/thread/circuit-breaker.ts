@@ -17,6 +17,11 @@ export const holder: NodeId = supervisorThread
 const lateMs: Millis = 500
 /** How long a probe may go unanswered. The breaker opens just as the late read times out. */
 const silenceMsMax: Millis = 1_400
+/**
+ * A socket client's probe and its response wait in the holder's backlog. A node is therefore blamed only
+ * after this many round trips to the holder, at most one per tick.
+ */
+const roundTripsMin = 5
 const holderTickMs: Millis = 25
 /** Identifies the outage of all nodes between two holders. */
 const noHolder = -1
@@ -30,13 +35,21 @@ interface Wait {
   readonly onOpen: (() => void) | undefined
 }
 
+interface Silence {
+  readonly since: Millis
+  isOpen: boolean
+  /** The round trips to the holder that must end before the breaker opens. */
+  roundTrips: number
+}
+
 export class CircuitBreaker {
   /** The waits in progress, oldest first. */
   private readonly waits = new Set<Wait>()
   /** The nodes that have not responded since they were probed. */
-  private readonly silent = new Map<NodeId, { readonly since: Millis; isOpen: boolean }>()
+  private readonly silent = new Map<NodeId, Silence>()
   private time: Millis = 0
   private probedAt: Millis = 0
+  private isInRoundTrip = false
   /** Never returns to 'present', because the attachment to the next holder has its own breaker. */
   private holderState: 'present' | 'left' | 'awaited' | 'bypassed' | 'replaced' = 'present'
   private holderWaitMs: Millis = 0
@@ -130,8 +143,11 @@ export class CircuitBreaker {
     // The nodes are not to blame for a change of holder.
     if (this.holderState !== 'present') return stopTicks(this.tick)
     this.time += tickMs
+    void this.countRoundTrip()
+    const isHolderHung = this.time - (this.silent.get(holder)?.since ?? this.time) >= silenceMsMax
     for (const [node, silence] of this.silent) {
       if (silence.isOpen || this.time - silence.since < silenceMsMax) continue
+      if (silence.roundTrips > 0 && !isHolderHung) continue
       silence.isOpen = true
       const text = `${nameOf(node)} is not responding. Until it does, the caches of this thread call their loaders without waiting for it, and do not store the results`
       this.log('warn', text)
@@ -141,13 +157,27 @@ export class CircuitBreaker {
     if (oldest === undefined && this.silent.size === 0) stopTicks(this.tick)
     else if (oldest !== undefined && this.time - Math.max(oldest.since, this.probedAt) >= lateMs) {
       this.probedAt = this.time
-      for (const [node, send] of this.probes()) if (!this.silent.has(node)) void this.probe(node, send)
+      const probes = this.probes()
+      const roundTrips = probes.has(holder) ? roundTripsMin : 0
+      for (const [node, send] of probes)
+        if (!this.silent.has(node)) void this.probe(node, send, node === holder ? 0 : roundTrips)
     }
   }
 
+  private async countRoundTrip(): Promise<void> {
+    if (this.isInRoundTrip) return
+    const silences = [...this.silent.values()].filter(({ roundTrips }) => roundTrips > 0)
+    const send = silences.length > 0 ? this.probes().get(holder) : undefined
+    if (send === undefined) return
+    this.isInRoundTrip = true
+    await send().catch(() => {})
+    this.isInRoundTrip = false
+    for (const silence of silences) silence.roundTrips--
+  }
+
   /** Keeps one request in flight while the node is silent. A node that fails promptly delays no call. */
-  private async probe(node: NodeId, send: () => Promise<unknown>): Promise<void> {
-    const silence = { since: this.time, isOpen: false }
+  private async probe(node: NodeId, send: () => Promise<unknown>, roundTrips: number): Promise<void> {
+    const silence = { since: this.time, isOpen: false, roundTrips }
     this.silent.set(node, silence)
     while (this.silent.get(node) === silence) {
       try {
