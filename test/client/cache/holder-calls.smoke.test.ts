@@ -2,6 +2,7 @@
 
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { limits } from '../../../dist/base/limits.js'
+import { foregroundStallMs } from '../../../dist/client/cache/loading/lease-heartbeat.js'
 import { probesOf } from '../../../dist/client/cache/thread/probes.js'
 import { Line } from '../../../dist/client/requests/window/line.js'
 import { CacheCallRunner } from '../../../dist/owner/attach/cache-calls.js'
@@ -258,6 +259,40 @@ test.each([
   // The shared result expires soon, and serves no later call.
   expect((await entries.readOutcome('a')).expiresAt).toBeLessThan(Date.now() + 10_000)
   expect(await waiting.getOrSet('a', () => 'later')).toBe('later')
+})
+
+test('a result that waits for the holder keeps the stall limit of a running loader', async () => {
+  const { cache } = await open()
+  const { entries, tables } = cache.context
+  const renew = vi.spyOn(tables.leases, 'renew')
+  const store = entries.holder.store.bind(entries.holder)
+  vi.spyOn(entries.holder, 'store').mockImplementation(async (...call) => {
+    renew.mockClear()
+    await vi.waitUntil(() => renew.mock.calls.length > 1, { interval: 10, timeout: 20_000 })
+    return store(...call)
+  })
+  await cache.getOrSet('a', () => 1)
+  await expect.poll(() => cache.get('a'), { timeout: 20_000 }).toBe(1)
+  expect(new Set(renew.mock.calls.map(([, stallMs]) => stallMs))).toEqual(new Set([foregroundStallMs]))
+})
+
+test("a waiting call takes a stalled load's outcome instead of loading the key again", async () => {
+  const { cluster, cache } = await open()
+  const loading = cluster.cache('pages')
+  const { entries, tables } = loading.context
+  const wait = vi.spyOn(cache.context.tables.leases, 'wait')
+  const { leases } = tables
+  let waited: Promise<string> | undefined
+  // The loading thread stops between the write of its outcome and the release of its lease.
+  vi.spyOn(entries, 'writeOutcomeToFront').mockReturnValue(false)
+  vi.spyOn(leases, 'release').mockImplementation((lease) => leases.renew(lease, -1))
+  await loading.getOrSet('a', async ({ keep }) => {
+    keep({ store: false })
+    waited = cache.getOrSet('a', () => 'again')
+    await vi.waitUntil(() => wait.mock.calls.length > 0, { interval: 1 })
+    return 'first'
+  })
+  expect(await waited).toBe('first')
 })
 
 test('a client whose calls are malformed loses only its own connection', async () => {

@@ -117,6 +117,8 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
   private isClassified = false
   private hasTimers = false
   private isReleased = false
+  /** False while a result only waits for its turn, because no change of the key waits for it then. */
+  private isLeaseStoring = false
   private stopRenewing: (() => void) | undefined
 
   /** A `refresh` runs in the background. A `retry` is for a call that the statistics have already counted. */
@@ -274,9 +276,7 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
 
   /** How long this thread's event loop may stop before other threads revoke its lease. */
   stallMs(): Millis {
-    const { name } = this.phase
-    if (name === 'storing' || name === 'lingering' || name === 'done')
-      return storingStallMs + this.allowanceMs
+    if (this.isLeaseStoring) return storingStallMs + this.allowanceMs
     if (this.waiters.isOnlyBackground) return backgroundStallMs + this.allowanceMs
     const hasWaited = this.claim.awaited !== undefined
     return (hasWaited ? this.context.settings.timeout + overdueMs : foregroundStallMs) + this.allowanceMs
@@ -324,13 +324,13 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
       const isNew = ({ createdAt }: CacheEntry) => createdAt >= since && !isInFuture(createdAt, cacheWall())
       const entry = entryFor(request.options, await entries.read(request.key))
       if (entry !== undefined && isNew(entry)) return { type: 'entry', entry }
+      const outcome = entryFor(request.options, await entries.readOutcome(request.text))
+      if (outcome !== undefined && isNew(outcome)) return this.adopt(outcome) ?? this.lead(undefined)
       if (end === 'stalled') {
         // If the fence fails, the lease stays, and the next call tries again.
         fenceLoad(this.context, request, lease).catch(() => {})
         return this.lead(undefined)
       }
-      const outcome = entryFor(request.options, await entries.readOutcome(request.text))
-      if (outcome !== undefined && isNew(outcome)) return this.adopt(outcome) ?? this.lead(undefined)
     }
   }
 
@@ -515,7 +515,10 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
     const store = (onWritten?: () => void) =>
       storeOutcome(context, request, lease, outcome, {
         hasFailedBefore,
-        stallMs: this.stallMs(),
+        stallMs: storingStallMs + this.allowanceMs,
+        onStoring: () => {
+          this.isLeaseStoring = true
+        },
         onWritten,
       }).then(release, release)
     return within(this.batch?.stores.add(store) ?? store(), { ms: storeWaitMsMax }).then(() => outcome)

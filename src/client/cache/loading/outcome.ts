@@ -105,6 +105,8 @@ interface StoreOptions {
   readonly hasFailedBefore?: boolean
   /** How long this thread may stop before others fence the key. */
   readonly stallMs: Millis
+  /** Called just before the lease enters the phase `storing`. Renewals must use `stallMs` from then on. */
+  readonly onStoring: () => void
   /** Called when the node's write of a value has ended. */
   readonly onWritten?: (() => void) | undefined
 }
@@ -115,7 +117,7 @@ export async function storeOutcome<T>(
   request: StoredKey & { readonly options?: InternalOptions },
   lease: Lease,
   outcome: LoadOutcome<T>,
-  { hasFailedBefore, stallMs, onWritten }: StoreOptions,
+  { hasFailedBefore, stallMs, onStoring, onWritten }: StoreOptions,
 ): Promise<void> {
   const { entries, changes, tables } = context
   const { key, text, options } = request
@@ -141,6 +143,7 @@ export async function storeOutcome<T>(
   const stored = hasLaterSteps ? undefined : inHolder(true)
   if (stored !== undefined && (await stored)) return
   let confirmedAt = now()
+  onStoring()
   const begun = tables.beginStoring(lease, 2 * writeMsMax, stallMs)
   if (!(begun instanceof Promise ? await begun : begun)) {
     if (outcome.type === 'entry' && tables.leases.isValid(lease)) context.counts.count('droppedFills')

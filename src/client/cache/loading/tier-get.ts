@@ -57,8 +57,13 @@ export async function getFromTier<T>(
       return entries.valueOf(local) as T
     if (found.type === 'value') return found.value
     if (lease?.isOwn) {
-      stopRenewing = startRenewing(tables, lease, { stallMs: () => storingStallMs }, 0)
-      storing = storeOutcome(context, key, lease, found, { stallMs: storingStallMs }).then(release, release)
+      let stallMs = foregroundStallMs
+      const onStoring = () => {
+        stallMs = storingStallMs
+      }
+      stopRenewing = startRenewing(tables, lease, { stallMs: () => stallMs }, 0)
+      const options = { stallMs: storingStallMs, onStoring }
+      storing = storeOutcome(context, key, lease, found, options).then(release, release)
       await within(storing, { ms: storeWaitMsMax })
     }
     return entries.valueOf(found.entry) as T
