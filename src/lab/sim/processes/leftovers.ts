@@ -19,9 +19,10 @@ export const idleMs: Millis = cleanupMs + pollMs
 const reusedBuffersMax = 5
 /**
  * The places that are meant to keep values. `HotValues` caches them within a budget, a gateway collects the
- * copies for read repair after it has responded, and a write-behind tier has a buffer.
+ * copies for read repair after it has responded, and a write-behind tier has a buffer. A call that a tier has
+ * not answered has not ended.
  */
-const keepers = /HotValues\.|SharedReads\.gateway|\.behind\b/
+const keepers = /HotValues\.|SharedReads\.gateway|\.behind\b|TierCall\.write/
 /** Every value of a workload has a field with this name, which its encoding contains near the start. */
 const marker = 'padding'
 const markerOffsetMax = 1_024
