@@ -8,6 +8,7 @@
 //
 // Invariant: a call waits only for earlier ones, and every such wait has a limit.
 
+import { limits } from '../../../base/limits.js'
 import { getOrInsert } from '../../../base/maps.js'
 import type { Millis } from '../../../base/units.js'
 import { now } from '../../../runtime/threads/clock.js'
@@ -47,6 +48,7 @@ export class TierOrder<Write> {
   /** The calls that are sent or slow, oldest first, and when the oldest one last ended. */
   private readonly inTier = new Set<TierCall<Write>>()
   private movedAt: Millis = 0
+  private readonly lost = new Set<TierCall<Write>>()
   private readonly waitingInvalidations = new Set<TierCall<Write>>()
   private last = 0
 
@@ -157,6 +159,7 @@ export class TierOrder<Write> {
     const [oldest] = this.inTier
     if (oldest === call) this.movedAt = now()
     this.inTier.delete(call)
+    this.lost.delete(call)
   }
 
   end(call: TierCall<Write>): void {
@@ -170,7 +173,7 @@ export class TierOrder<Write> {
   }
 
   private readonly tick = (hasResumed: boolean): void => {
-    if (this.inTier.size + this.waitingInvalidations.size === 0) return stopTicks(this.tick)
+    if (this.inTier.size + this.lost.size + this.waitingInvalidations.size === 0) return stopTicks(this.tick)
     if (hasResumed) return
     const at = now()
     const elapsedSince = (from: Millis) => at - from - pauses.excusedMs(from, at)
@@ -181,8 +184,18 @@ export class TierOrder<Write> {
     }
     for (const call of this.inTier) {
       const silentMs = elapsedSince(Math.max(call.since, this.movedAt))
-      if (silentMs >= lostAfterMs && this.inTier.delete(call)) call.setState('lost')
-      else if (silentMs >= slowAfterMs && call.state === 'sent') call.setState('slow')
+      if (silentMs >= lostAfterMs) {
+        this.inTier.delete(call)
+        this.lost.add(call)
+        call.setState('lost')
+      } else if (silentMs >= slowAfterMs && call.state === 'sent') call.setState('slow')
+    }
+    // A tier that never responds must not fill the memory. A call that ends even later repairs nothing.
+    for (const call of this.lost) {
+      if (at - call.since < limits.burstMsMax) break
+      this.lost.delete(call)
+      this.list(call, 'delete')
+      call.overtakenBy = undefined
     }
   }
 
