@@ -41,6 +41,9 @@ const updatesMax = 1024
 /** How long a finished update waits for the functions behind it before it is written without them. */
 const gatherMsMax: Millis = 20
 
+/** How long a batch keeps its place at the head of the waitlist, so that other threads' queues move too. */
+const turnMsMax: Millis = 250
+
 /** An update whose function has returned during this round. */
 interface Step {
   readonly update: Update
@@ -61,6 +64,7 @@ class UpdateBatch {
   private hasConflicted = false
   /** True once this thread has been first in the waitlist. */
   private hasTurn = false
+  private turnEndsAt: Millis = 0
   private wasStale = false
 
   constructor(
@@ -91,6 +95,7 @@ class UpdateBatch {
       const turn = this.first.invocation === undefined ? ticket.enter() : undefined
       if (turn !== undefined) await turn.catch((error: unknown) => this.refuse(error))
       while (this.hasUpdates()) {
+        const [head] = this.updates
         // An update's last try must not be spent on a value that the threads ahead are about to replace.
         const isLastTry = this.updates.some(({ triesLeft }) => triesLeft === 1)
         if (!this.hasTurn && (this.hasConflicted || (isLastTry && waitlist.isContested)))
@@ -98,6 +103,8 @@ class UpdateBatch {
         else if (!waitlist.isJoined && waitlist.expectsWrite) await this.joinWaitlist(now() + briefWaitMs)
         else if (this.hasTurn && waitlist.needsRenewal) await waitlist.waitUntilFirst(() => this.hasUpdates())
         if (this.hasUpdates()) await this.round()
+        if (this.hasTurn && now() > this.turnEndsAt && this.hasUpdates() && this.updates[0] !== head)
+          await this.yieldTurn()
       }
     } catch (error) {
       for (const update of this.updates) update.failLike(error)
@@ -111,8 +118,14 @@ class UpdateBatch {
   private async joinWaitlist(until?: Millis): Promise<void> {
     this.ticket.leave('moved-on')
     this.hasTurn = await this.waitlist.waitUntilFirst(() => this.hasUpdates(), until)
+    this.turnEndsAt = now() + turnMsMax
     // Later arrivals wait for the next batch, behind the other threads.
     this.gather()
+  }
+
+  private yieldTurn(): Promise<void> {
+    this.waitlist.leave()
+    return this.joinWaitlist()
   }
 
   /** This neither throws nor copies a shed call's error, because refusing must cost less than serving. */

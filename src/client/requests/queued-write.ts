@@ -148,6 +148,8 @@ export abstract class QueuedWrite<R> implements Waiter {
     this.queue = writes.find(key, hash) ?? writes.create(key, hash)
     this.queue.putBack([this])
     this.deadline.line = this.queue
+    // The writes that have passed this one are no progress for it.
+    this.deadline.stopWaiting()
     writes.pending.add(this)
     this.queue.resume()
   }

@@ -99,6 +99,26 @@ describe.concurrent('a write-through tier', () => {
     expect(calls.length).toBeLessThanOrEqual(3)
   })
 
+  test('receives a repair that is no stronger than the invalidation, with the expiry of the value', async () => {
+    const seen = []
+    const set = (_key, _value, { expiresAt }) => sleep(seen.push(expiresAt) === 1 ? 1_500 : 0)
+    const { cache } = open({ set, invalidate: async (_tags, how) => void seen.push(how) })
+    await Promise.all([cache.set('a', 1, tagged), cache.invalidate('team')])
+    expect(seen.filter((each) => each !== seen[0])).not.toContain('gone')
+    expect(seen.filter((each) => typeof each === 'number' && each !== seen[0])).toEqual([])
+  })
+
+  test("does not keep a load's slow write that a delete has passed", async () => {
+    const { cache, calls, hold, sent, stored } = open()
+    const release = hold('set 1')
+    const loaded = cache.getOrSet('a', () => 1)
+    await sent('set 1')
+    await Promise.all([loaded, cache.delete('a')])
+    release()
+    await vi.waitUntil(() => calls.length === 3, { timeout: 10_000 })
+    await expect.poll(stored).toEqual({})
+  })
+
   test('keeps a later set when it repairs one that an invalidation has passed', async () => {
     const { cache, hold, stored } = open()
     const release = hold('set 1')

@@ -107,13 +107,19 @@ describe("while the application's function runs", () => {
     expect(deadline.endsAt(state.now)).toBe(deadline.earliestEnd + 11_000)
   })
 
-  test('a call that is part of a burst moves with that burst, and no other call does', () => {
+  test('a call of a burst moves when the oldest function returns, and no other call does', async () => {
     const { state, join } = startLine()
-    const [done, running, writing, single] = Array.from({ length: 4 }, () => join(new Line()))
-    for (const deadline of [done, running, writing]) deadline.startWaiting('b\0k', state.now)
-    for (const deadline of [running, single]) deadline.duringFunction(new Promise(() => {}))
-    state.now += 50
-    done.end(true)
+    const [first, running, last, writing, single] = Array.from({ length: 5 }, () => join(new Line()))
+    for (const deadline of [first, running, last, writing]) deadline.startWaiting('b\0k', state.now)
+    const finish = [first, running, last, single].map((deadline) => {
+      let resolve = () => {}
+      deadline.duringFunction(new Promise((given) => (resolve = given)))
+      return resolve
+    })
+    for (const at of [0, 2]) {
+      state.now += 50
+      await finish[at]()
+    }
     const gained = [running, writing, single].map((each) => each.endsAt(state.now) - each.earliestEnd)
     expect(gained).toEqual([50, 0, 0])
   })

@@ -3,6 +3,7 @@
 // Invariant: every change of the state wakes the calls that are waiting for this one.
 
 import type { Millis } from '../../../base/units.js'
+import type { How } from '../../../runtime/shared/invalidations.js'
 
 /**
  * A call is `slow` once the tier has left it unanswered for a second, and `lost` once it is assumed never to
@@ -24,6 +25,11 @@ export class TierCall<Write = unknown> {
   /** True if a call that this one has overtaken has ended since this one was sent. */
   isInDoubt = false
   isRepair = false
+  /** The strength of an invalidation. The repair of a `set` that it has overtaken has the same. */
+  how: How = 'stale'
+  /** The links of the calls that are in the tier. */
+  previous: TierCall<Write> | undefined
+  next: TierCall<Write> | undefined
   /** The earlier call for which this one is waiting, and the function that ends that wait. */
   ahead: TierCall<Write> | undefined
   wake: (() => void) | undefined

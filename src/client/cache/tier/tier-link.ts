@@ -178,7 +178,11 @@ export class TierLink<T> {
     const written = this.writer
       .writeLoaded(key, write)
       .catch((error: unknown) => tierFailed(this.cache, 'set', error))
-    await within(written, { ms: writeMsMax })
+    const isDone = await within(
+      written.then(() => true),
+      { ms: writeMsMax },
+    )
+    if (!isDone) this.writer.followLoaded(key, write, written)
   }
 
   /** Removes a value invalidated while being written to the tier. Reports a failure instead of throwing. */

@@ -8,6 +8,7 @@
 //
 // Invariant: a call waits only for earlier ones, and every such wait has a limit.
 
+import { Chain } from '../../../base/chain.js'
 import { limits } from '../../../base/limits.js'
 import { getOrInsert } from '../../../base/maps.js'
 import type { Millis } from '../../../base/units.js'
@@ -46,7 +47,7 @@ export class TierOrder<Write> {
   private readonly sets = new Index<TierCall<Write>>()
   private readonly invalidations = new Index<TierCall<Write>>()
   /** The calls that are sent or slow, oldest first, and when the oldest one last ended. */
-  private readonly inTier = new Set<TierCall<Write>>()
+  private readonly inTier = new Chain<TierCall<Write>>()
   private movedAt: Millis = 0
   private readonly lost = new Set<TierCall<Write>>()
   private readonly waitingInvalidations = new Set<TierCall<Write>>()
@@ -150,16 +151,15 @@ export class TierOrder<Write> {
     call.isInDoubt = false
     call.since = now()
     startTicks(this.tick)
-    this.inTier.add(call)
+    this.inTier.push(call)
     call.setState('sent')
   }
 
   /** Call this whenever the tier responds. */
   noteResponse(call: TierCall<Write>): void {
-    const [oldest] = this.inTier
-    if (oldest === call) this.movedAt = now()
-    this.inTier.delete(call)
-    this.lost.delete(call)
+    if (this.inTier.first === call) this.movedAt = now()
+    if (call.state === 'lost') this.lost.delete(call)
+    else this.inTier.remove(call)
   }
 
   end(call: TierCall<Write>): void {
@@ -182,10 +182,11 @@ export class TierOrder<Write> {
       if ([...this.byKey.get(call.ahead?.key)].some(({ state }) => state === 'sent')) call.since = at
       else if (elapsedSince(call.since) >= slowAfterMs) Object.assign(call, { ahead: undefined }).wake?.()
     }
-    for (const call of this.inTier) {
+    for (let call = this.inTier.first, next = call; call !== undefined; call = next) {
+      next = call.next
       const silentMs = elapsedSince(Math.max(call.since, this.movedAt))
       if (silentMs >= lostAfterMs) {
-        this.inTier.delete(call)
+        this.inTier.remove(call)
         this.lost.add(call)
         call.setState('lost')
       } else if (silentMs >= slowAfterMs && call.state === 'sent') call.setState('slow')

@@ -8,7 +8,7 @@
 import { getOrInsert } from '../../../base/maps.js'
 import type { Millis } from '../../../base/units.js'
 import type { How } from '../../../runtime/shared/invalidations.js'
-import { cacheWall, clearTimeout, setTimeout } from '../../../runtime/threads/clock.js'
+import { clearTimeout, setTimeout } from '../../../runtime/threads/clock.js'
 import { tierFailed } from '../../cluster/diagnostics.js'
 import type { Tier, TierSetOptions } from '../api/api.js'
 import type { ChangeQueue } from '../changes/change-queue.js'
@@ -69,10 +69,19 @@ export class TierWriter<T> {
     else await this.send(call, key, write)
   }
 
-  /** A load needs no place in the order, because changes and invalidations revoke it or remove its value. */
+  /** A running load needs no place in the order, because changes revoke it or remove its value. */
   async writeLoaded(key: string, write: TierWrite<T>): Promise<void> {
     if (this.behindMs === undefined) await this.tier.set?.(key, write.value, write)
     else this.buffer(this.order.enter(key, write.tags), key, write)
+  }
+
+  /** Gives a place to a load's write that is still in the tier when its load stops waiting for it. */
+  followLoaded(key: string, write: TierWrite<T>, written: Promise<void>): void {
+    const call = this.order.enter(key, write.tags)
+    // It overtakes nothing, and holds up nothing.
+    call.setState('slow')
+    this.send(call, key, write, written).catch((error: unknown) => tierFailed(this.cache, 'set', error))
+    call.setState('slow')
   }
 
   async remove(call: Call<T>, key: string): Promise<void> {
@@ -92,6 +101,7 @@ export class TierWriter<T> {
 
   async invalidate(tags: readonly string[] | undefined, how: How, onEnded: () => void): Promise<void> {
     const call = this.order.enter(undefined, tags)
+    call.how = how
     const discarded: (() => void)[] = []
     for (const key of this.behind.size === 0 ? [] : this.order.keysCoveredBy(call)) {
       const buffered = this.behind.get(key)
@@ -153,22 +163,34 @@ export class TierWriter<T> {
     const { call, write } = buffered
     await this.order.waitForTurn(call)
     if (call.state === 'ended') return
-    await this.send(call, key, write).catch((error: unknown) => tierFailed(this.cache, 'set', error))
+    try {
+      await this.send(call, key, write)
+    } catch (error) {
+      tierFailed(this.cache, 'set', error)
+      // A later flush has queued the value again.
+      if (buffered.call !== call) return
+    }
     if (this.behind.get(key) === buffered) this.discard(key)()
   }
 
   /** Sends a `set`, or without a value a `delete`, and repairs the key if that may be out of order. */
-  private async send(call: Call<T>, key: string, write: TierWrite<T> | undefined): Promise<void> {
+  private async send(
+    call: Call<T>,
+    key: string,
+    write: TierWrite<T> | undefined,
+    sent?: Promise<void>,
+  ): Promise<void> {
     const failures: unknown[] = []
     call.write = write
     // An invalidation may have overtaken the call already.
     for (let next: Request = this.repairOf(call, write) ?? 'write'; ; ) {
-      const sent = call.write
+      const { write: current } = call
       this.order.markSent(call)
-      await this.request(key, sent, next === 'void').catch((error: unknown) => failures.push(error))
+      await (sent ?? this.request(key, call, next)).catch((error: unknown) => failures.push(error))
+      sent = undefined
       this.order.noteResponse(call)
       const again: Request = failures.length === 0 ? next : 'void'
-      const repair = call.isInDoubt && call.overtakenBy === undefined ? again : this.repairOf(call, sent)
+      const repair = call.isInDoubt && call.overtakenBy === undefined ? again : this.repairOf(call, current)
       if (repair === undefined) break
       next = repair
     }
@@ -176,13 +198,13 @@ export class TierWriter<T> {
     if (failures.length > 0) throw failures[0]
   }
 
-  /** A void value has expired, and is invalidated by a tag of its own, so that no other entry is lost. */
-  private async request(key: string, write: TierWrite<T> | undefined, isVoid: boolean): Promise<void> {
+  /** A void value is invalidated by a tag of its own, so that no other entry is lost. */
+  private async request(key: string, { write, how }: Call<T>, request: Request): Promise<void> {
     const { tier } = this
     if (write === undefined) return tier.delete?.(key)
-    if (!isVoid) return tier.set?.(key, write.value, write)
-    await tier.set?.(key, write.value, { expiresAt: cacheWall(), tags: [voidTag], isLoaded: false })
-    await tier.invalidate?.([voidTag], 'gone')
+    if (request === 'write' || tier.invalidate === undefined) return tier.set?.(key, write.value, write)
+    await tier.set?.(key, write.value, { expiresAt: write.expiresAt, tags: [voidTag], isLoaded: false })
+    await tier.invalidate([voidTag], how)
   }
 
   /** Says how a call that has been overtaken must send the key's last change, which is in its `write`. */
@@ -197,6 +219,7 @@ export class TierWriter<T> {
     }
     const isKept = later.isSet && this.behindMs !== undefined
     call.isRepair = true
+    call.how = later.how
     if (!isKept) this.order.relist(call, later.number, undefined)
     return isKept ? 'write' : 'void'
   }

@@ -12,6 +12,14 @@ export interface WaitingCall extends Link<WaitingCall> {
   readonly joinedAt: Millis
 }
 
+export interface RunningFunction extends Link<RunningFunction> {
+  /** The total of the thread's pauses when the function started. */
+  readonly pausedBefore: Millis
+  readonly backlog: Backlog | undefined
+  /** The backlog's `returnedAt` at that time. */
+  readonly returnedBefore: Millis | undefined
+}
+
 /** A longer gap between two peaks counts as this long, and an overload ends this long after a refusal. */
 const gapMsMax: Millis = 2_000
 /** A queue is short while its oldest call has waited for less than this share of its timeout. */
@@ -21,8 +29,9 @@ export class Backlog {
   readonly calls = new Chain<WaitingCall>()
   /** True from a refusal on arrival until the queue is short again. No timeout is extended meanwhile. */
   isOverloaded = false
-  /** The real time of the last success. */
-  servedAt: Millis = 0
+  /** The calls' functions that are running, and the real time at which the oldest one last returned. */
+  readonly functions = new Chain<RunningFunction>()
+  returnedAt: Millis = 0
   private refusedAt: Millis = Number.NEGATIVE_INFINITY
   /** How many more calls can join without a new peak. */
   private belowPeak = 0

@@ -9,7 +9,7 @@ import { getOrInsert } from '../../../base/maps.js'
 import type { Key, Millis } from '../../../base/units.js'
 import type { RequestOptions } from '../../api/api.js'
 import { writtenBucket } from '../../catalog/write-gate.js'
-import { Backlog, type WaitingCall } from './backlog.js'
+import { Backlog, type RunningFunction, type WaitingCall } from './backlog.js'
 import type { Line, LinePlace } from './line.js'
 import type { PauseClock } from './pause-clock.js'
 
@@ -76,7 +76,6 @@ export class Deadlines {
     backlog.remove(call, isSuccess)
     if (backlog.calls.size === 0) this.backlogs.delete(bucket)
     if (!isSuccess) return
-    backlog.servedAt = this.now()
     // A vacancy lasts for two ticks at most, so that a burst that has drained cannot hide a later overload.
     if (this.tickedAt !== this.pauses.tickedAt) {
       this.vacancies = Math.min(this.vacancies, this.successesInTick)
@@ -106,8 +105,7 @@ export class CallDeadline implements Deadline, WaitingCall {
   private excusedMs: Millis = 0
   private pausesFrom: Millis
   private pausedBefore: Millis
-  /** The total of the pauses when the application's function started, while it is running. */
-  private pausedBeforeFunction: Millis | undefined = undefined
+  private running: RunningFunction | undefined = undefined
   private suspendedAt: Millis | undefined = undefined
 
   constructor(
@@ -161,7 +159,7 @@ export class CallDeadline implements Deadline, WaitingCall {
     const { pauses } = this.thread
     const pausedMs = pauses.pausedMs(at) - this.pausedBefore
     if (pausedMs <= 0) return 0
-    const inFunctionMs = pauses.pausedMs(at) - (this.pausedBeforeFunction ?? Number.POSITIVE_INFINITY)
+    const inFunctionMs = pauses.pausedMs(at) - (this.running?.pausedBefore ?? Number.POSITIVE_INFINITY)
     return Math.min(pausedMs, this.excusedMs + Math.max(inFunctionMs, pauses.excusedMs(this.pausesFrom, at)))
   }
 
@@ -199,7 +197,8 @@ export class CallDeadline implements Deadline, WaitingCall {
 
   private followLine(): void {
     if (this.line !== undefined && this.isWaiting) this.moveTo(this.line.movedAt)
-    if (this.pausedBeforeFunction !== undefined) this.moveTo(this.backlog?.servedAt ?? 0)
+    const returnedAt = this.running?.backlog?.returnedAt
+    if (returnedAt !== this.running?.returnedBefore) this.moveTo(returnedAt ?? 0)
   }
 
   private moveTo(time: Millis): void {
@@ -227,17 +226,28 @@ export class CallDeadline implements Deadline, WaitingCall {
 
   /**
    * Follows an asynchronous function of the application, which needs no node, so all pauses are excused. The
-   * functions of a burst may wait for each other, as for a pool, so they move with their backlog.
+   * functions of a burst may wait for each other, as for a pool, so they move with the oldest one.
    */
   duringFunction(returned: Promise<unknown>): void {
-    const pausedBefore = this.thread.pauses.pausedMs(this.thread.now())
-    this.pausedBeforeFunction = pausedBefore
+    const { backlog, thread } = this
+    const pausedBefore = thread.pauses.pausedMs(thread.now())
+    const running = { pausedBefore, backlog, returnedBefore: backlog?.returnedAt, previous: undefined, next: undefined }
+    this.endFunction()
+    this.running = running
+    backlog?.functions.push(running)
     const end = () => {
+      if (this.running !== running) return
       this.followLine()
-      this.pausedBeforeFunction = undefined
+      if (backlog?.functions.first === running) backlog.returnedAt = thread.now()
+      this.endFunction()
       this.noteResponse(pausedBefore)
     }
     returned.then(end, end)
+  }
+
+  private endFunction(): void {
+    this.running?.backlog?.functions.remove(this.running)
+    this.running = undefined
   }
 
   /** Leaves out the time until `resume`, which the call spends in a cache's tier or behind one. */
@@ -261,6 +271,7 @@ export class CallDeadline implements Deadline, WaitingCall {
     this.outcome = isSuccess ? 'succeeded' : 'failed'
     if (isSuccess && (this.line !== undefined || this.whole !== undefined)) this.advance(this.thread.now())
     this.leaveLine(isSuccess)
+    this.endFunction()
     if (this.backlog !== undefined) this.thread.leave(this, this.bucket, isSuccess)
   }
 }
