@@ -16,6 +16,8 @@ const pinned = [
   1_020_686,
   // While a delete waited, a get read a value that a discarded write-behind value had replaced.
   1_000_070,
+  // A call received another thread's unstored value, although its tag had been invalidated before the call.
+  28_277_078,
 ]
 
 describe.runIf(process.platform === 'linux')('a simulated cache', () => {

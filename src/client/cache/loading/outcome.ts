@@ -234,12 +234,12 @@ async function storeInTier<T>(
 
 /** Encodes an uncached value for the calls in other threads. They receive an error if encoding fails. */
 function sharedValue<T>(context: LoadContext<T>, key: string, value: T, header: CacheEntry): CacheEntry {
-  const { number } = header
+  const { number, slots } = header
   const { settings, valueBytesMax } = context
   const times = { ...zeroTimes, createdAt: cacheWall(), ttl: outcomeMs }
   try {
-    const encoded = encodeValue(value, settings.loaderCodec, valueBytesMax - headBytes(0))
-    return CacheEntry.of({ kind: kinds.value, ...times, number, slots: [] }, encoded)
+    const encoded = encodeValue(value, settings.loaderCodec, valueBytesMax - headBytes(slots.length))
+    return CacheEntry.of({ kind: kinds.value, ...times, number, slots }, encoded)
   } catch (error) {
     return failureOf(context, withCacheRemedy(withCacheKey(error, context.name, key)), header)
   }

@@ -231,7 +231,13 @@ export class CallDeadline implements Deadline, WaitingCall {
   duringFunction(returned: Promise<unknown>): void {
     const { backlog, thread } = this
     const pausedBefore = thread.pauses.pausedMs(thread.now())
-    const running = { pausedBefore, backlog, returnedBefore: backlog?.returnedAt, previous: undefined, next: undefined }
+    const running = {
+      pausedBefore,
+      backlog,
+      returnedBefore: backlog?.returnedAt,
+      previous: undefined,
+      next: undefined,
+    }
     this.endFunction()
     this.running = running
     backlog?.functions.push(running)
