@@ -72,11 +72,14 @@ async function serve(cwd, args) {
   }
 }
 
-/** Each response is unique unless it comes from the cache. */
+/** Each response is unique unless it comes from the cache. Neither framework waits for its write. */
 async function expectShared(first, second, path) {
-  const response = await first.request(path)
-  strictEqual(await second.request(path), response)
-  return response
+  for (let triesLeft = 50; ; triesLeft--) {
+    const [response, other] = [await first.request(path), await second.request(path)]
+    if (triesLeft === 0) strictEqual(other, response)
+    if (other === response) return response
+    await pause(100)
+  }
 }
 
 /** The holder outlives the servers, and would write to the directory during its removal. */
