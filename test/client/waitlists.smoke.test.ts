@@ -137,3 +137,15 @@ test.each([
   await written
   expect((await rows.get(key)).value).toBe(1)
 })
+
+test('a long batch of updates queues again, so that other threads get their turn', async () => {
+  const { taken, release } = contend()
+  release()
+  const left = vi.spyOn(cluster.core.current.caches.leases, 'release')
+  onTestFinished(() => left.mockRestore())
+  const slow = (value = 0) => setTimeout(100, value + 1)
+  await Promise.all(Array.from({ length: 8 }, () => update('long batch', slow)))
+  expect(taken).toHaveBeenCalled()
+  expect(left.mock.calls.length).toBeGreaterThan(1)
+  expect((await rows.get('long batch')).value).toBe(8)
+})
