@@ -37,6 +37,7 @@ describe('a line', () => {
     [180, 250],
     [240, 250],
     [10, 20],
+    [440, 600],
   ])('with a call every %i ms and a success every %i ms refuses the excess, and serves the rest', (a, b) => {
     const { run, ended } = startLine()
     run(200_000, a, b)

@@ -39,6 +39,9 @@ export class Backlog {
   private grownMs: Millis = 0
   private peakTick: Millis = 0
 
+  /** A peak must exceed the last one by this multiple of the square root of its size. */
+  constructor(private readonly margin = 1) {}
+
   /** Whether the queue has grown for longer than a timeout. */
   get isSustained(): boolean {
     return this.grownMs > (this.calls.first?.timeoutMs ?? 0)
@@ -65,7 +68,7 @@ export class Backlog {
       return
     } else this.grownMs += Math.min(gapMsMax, tickedAt - this.peakTick)
     // The size fluctuates by about this much if items do other work between their steps.
-    this.belowPeak = Math.floor(Math.sqrt(this.calls.size))
+    this.belowPeak = Math.floor(this.margin * Math.sqrt(this.calls.size))
     this.peakTick = tickedAt
   }
 

@@ -13,6 +13,9 @@ export interface LinePlace extends WaitingCall {
   readonly servedBefore: number
 }
 
+/** A line may grow by less than one call a second, so a wide margin would hide its growth for too long. */
+const peakMargin = 0.25
+
 export class Line {
   private ownMovedAt: Millis = 0
   private served = 0
@@ -28,7 +31,7 @@ export class Line {
 
   /** Returns undefined if the call would make the line longer than ever, and wait for over `waitMsMax`. */
   join(timeoutMs: Millis, waitMsMax: Millis, pauses: PauseClock, at: Millis): LinePlace | undefined {
-    this.backlog ??= new Backlog()
+    this.backlog ??= new Backlog(peakMargin)
     const { backlog, served } = this
     const joinedAt = pauses.runningTime(at)
     const first = backlog.calls.first as LinePlace | undefined
