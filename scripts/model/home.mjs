@@ -1,6 +1,6 @@
 // The home of the model test, and the step in which a second host shares a bucket through it.
 
-import { mkdtempSync, writeFileSync } from 'node:fs'
+import { copyFileSync, mkdtempSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { startNats } from '../servers/nats.mjs'
 import { hour, MiB } from './choices.mjs'
@@ -41,7 +41,10 @@ export const homeSteps = {
   async useOtherHost(run, model, bucket) {
     const { dir, home } = run.plan.options
     const small = { nodes: 1, threads: 0, partitions: 4, memory: 32 * MiB }
-    const host = await run.open({ ...small, home, dir: mkdtempSync(join(dirname(dir), 'host-')) })
+    const hostDir = mkdtempSync(join(dirname(dir), 'host-'))
+    // A module is evaluated once, and a cluster closes its home, so each host needs its own copy.
+    copyFileSync(home, `${hostDir}.mjs`)
+    const host = await run.open({ ...small, home: `${hostDir}.mjs`, dir: hostDir })
     try {
       const { conflicts, exact } = bucket.properties
       const remote = host.bucket(model.name, { home: 'all', conflicts, exact, ttl: hour })
