@@ -4,7 +4,7 @@
 
 import { busyMachineWarning } from '../../lab/load/busy-machine.js'
 import { phasePercentiles } from '../../lab/load/event-phases.js'
-import type { EventPhase, LoadReport, PhasePercentile } from '../../lab/load/report.js'
+import type { EventPhase, EventReport, LoadReport, PhasePercentile } from '../../lab/load/report.js'
 import { requestsMinFor } from '../../lab/load/sampling-error.js'
 import { letterOf } from './load-labels.js'
 import { latencyCell, milliseconds, perSecond } from './load-progress.js'
@@ -23,6 +23,15 @@ const failuresOf = ({ failed, unsent }: EventPhase): number => failed + unsent
 /** Returns the text of an event without its time. */
 export function actionOf(text: string): string {
   return text.replace(/^\s*\S+\s+/, '')
+}
+
+/** Returns the condition that ends an event, as a clause. `heal` has none. */
+export function endOf({ type }: EventReport, verb: 'is' | 'was'): string | undefined {
+  if (type === 'kill') return `the killed node ${verb} running again with all its data`
+  if (type === 'wipe') return `the wiped node ${verb} running again with all its data`
+  if (type === 'stall') return `the stalled node ${verb} running again`
+  if (type === 'isolate') return `the isolated node ${verb} reconnected`
+  return type === 'join' || type === 'leave' ? `the transfer of partitions ${verb} complete` : undefined
 }
 
 /** In a comparison, failures count as infinitely slow. JSON has null in place of infinity. */
@@ -46,7 +55,7 @@ export function phaseTable(reports: readonly LoadReport[]): PhaseTable {
   const rows = reports.flatMap(({ phases = [] }, run) =>
     phases.map((phase) => [
       ...(isComparison ? [letterOf(run)] : []),
-      phase.type === 'event' ? actionsOf(phase) : phase.type === 'after' ? 'after recovery' : 'before',
+      phase.type === 'event' ? actionsOf(phase) : phase.type,
       `${phase.second.toFixed(1)}-${(phase.second + phase.seconds).toFixed(1)}`,
       perSecond(phase.perSecond),
       ...[...percentiles, 'max' as const].map((field) => cell(phase, field)),
@@ -71,9 +80,9 @@ function actionsOf({ events }: EventPhase): string {
 /** Returns one paragraph for each run that has reached an event, followed by any caveats. */
 export function phaseAnswers(reports: readonly LoadReport[]): string[] {
   const isComparison = reports.length > 1
-  const answers = reports.flatMap(({ phases, target }, run) => {
+  const answers = reports.flatMap(({ phases, events, target }, run) => {
     if (phases === undefined) return []
-    return `${isComparison ? `${letterOf(run)} (${target}): ` : ''}${answerOf(phases, isComparison)}`
+    return `${isComparison ? `${letterOf(run)} (${target}): ` : ''}${answerOf(phases, events, isComparison)}`
   })
   const measured = reports.filter(({ phases }) => phases !== undefined)
   const caveats = [
@@ -86,7 +95,11 @@ export function phaseAnswers(reports: readonly LoadReport[]): string[] {
 }
 
 /** Compares the worst phase of an event with the first and the last phase. */
-function answerOf(phases: readonly EventPhase[], isComparison: boolean): string {
+function answerOf(
+  phases: readonly EventPhase[],
+  events: readonly EventReport[],
+  isComparison: boolean,
+): string {
   const during = phases.filter(({ type }) => type === 'event')
   if (during.length === 0) return 'The events were over before they could affect an operation.'
   const before = phases.find(({ type }) => type === 'before')
@@ -99,29 +112,33 @@ function answerOf(phases: readonly EventPhase[], isComparison: boolean): string 
     if (!Number.isFinite(ms(phase))) return 'infinite'
     return `${hasTooFew(phase) ? 'at most ' : ''}${milliseconds(ms(phase))} ms${hasTooFew(phase) ? ' (too few samples)' : ''}`
   }
-  const failures = during.reduce((sum, phase) => sum + failuresOf(phase), 0)
   const hasFailures = phases.some((phase) => failuresOf(phase) > 0)
   const subject = `The p99.9 latency${hasFailures && !isComparison ? ' of successful operations' : ''}`
   const times = [
     ...(before ? [`${time(before)} before`] : []),
     `${time(worst)} during "${actionsOf(worst)}"${during.length > 1 ? ' (the worst event)' : ''}`,
-    ...(after ? [`${time(after)} after recovery`] : []),
+    ...(after ? [`${time(after)} afterwards`] : []),
   ]
   const listed = new Intl.ListFormat('en').format(times)
-  return `${subject} was ${listed}. ${describeRecovery(phases, during, failures)}`
+  return `${subject} was ${listed}. ${describeEnd(phases, events)}, and ${describeFailures(during)}.`
 }
 
-function describeRecovery(
-  phases: readonly EventPhase[],
-  during: readonly EventPhase[],
-  failures: number,
-): string {
+/** Says what ended the last event, because a reader could assume that its end depends on the latency. */
+function describeEnd(phases: readonly EventPhase[], events: readonly EventReport[]): string {
+  const during = phases.filter(({ type }) => type === 'event')
+  const last = during.at(-1) as EventPhase
+  const ends = events
+    .filter(({ text, error }) => error === undefined && last.events.includes(text))
+    .flatMap((event) => endOf(event, 'was') ?? [])
+  const end = new Intl.ListFormat('en').format(new Set(ends))
+  const event = during.length > 1 ? 'last event' : 'event'
+  if (last === phases.at(-1)) return `The measurement ended before ${end || `the ${event} was over`}`
+  return `The ${event} lasted ${last.seconds.toFixed(1)} s${end && `, until ${end}`}`
+}
+
+function describeFailures(during: readonly EventPhase[]): string {
+  const failures = during.reduce((sum, phase) => sum + failuresOf(phase), 0)
   const due = during.reduce((sum, { operations, unsent }) => sum + operations + unsent, 0)
   const failed = `${failures === 0 ? 'none' : perSecond(failures)} of the ${perSecond(due)} operations`
-  const when = during.length > 1 ? 'during the events' : 'during the event'
-  if (phases.at(-1)?.type === 'event')
-    return `The target had not recovered when the measurement ended, and ${failed} ${when} failed.`
-  const event = during.length > 1 ? 'the last event' : 'the event'
-  const { seconds } = during.at(-1) as EventPhase
-  return `The target had recovered ${seconds.toFixed(1)} s after ${event} started, and ${failed} ${when} failed.`
+  return `${failed} during the ${during.length > 1 ? 'events' : 'event'} failed`
 }

@@ -4,7 +4,7 @@ import type { Latencies } from '../../lab/load/measured.js'
 import type { EventReport, LoadReport, Row } from '../../lab/load/report.js'
 import type { Axis, Mark, Point, Series, SeriesPlot } from '../../monitor/charts/plot.js'
 import { letterOf } from './load-labels.js'
-import { actionOf } from './load-phases.js'
+import { actionOf, endOf } from './load-phases.js'
 
 /** A longer run is drawn with the worst second of each group of seconds, so that no stall disappears. */
 const pointsMax = 600
@@ -40,13 +40,14 @@ export function eventsOf(reports: readonly LoadReport[]): Moment[] {
 }
 
 /** The end of an isolation needs no mark here, because it is an event of its own. */
-function returnsOf({ text, type, restartSecond, recoveredSecond }: EventReport): Moment[] {
+function returnsOf(event: EventReport): Moment[] {
+  const { text, type, restartSecond, recoveredSecond } = event
   const at = (second: number | undefined, what: string): Moment[] =>
     second === undefined ? [] : [{ second, text: `${Number(second.toFixed(1))}s ${what}` }]
   if (type === 'isolate') return []
   return [
     ...at(restartSecond, 'the killed node restarts'),
-    ...at(recoveredSecond, `recovered from "${actionOf(text)}"`),
+    ...at(recoveredSecond, `"${actionOf(text)}" ends: ${endOf(event, 'is')}`),
   ]
 }
 

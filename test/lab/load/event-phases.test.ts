@@ -74,12 +74,12 @@ test('the report ends with the phases and its answer, and marks a percentile wit
     'PHASE|TIME s|PER SECOND|P50 ms|P99 ms|P99.9 ms|MAX ms|FAILED',
     'before|0.0-5.0|1,000|2.00|2.00|2.00|2.00|0',
     'stall node 2 for 500ms|5.0-5.5|2|252|498|502*|503|0',
-    'after recovery|5.5-15.0|1,053|2.00|2.00|2.00|2.00|0',
+    'after|5.5-15.0|1,053|2.00|2.00|2.00|2.00|0',
     '* Too few samples: p99.9 needs 4,000 operations.',
   ])
   expect(lines.slice(6).join(' ')).toBe(
-    'The p99.9 latency was 2.00 ms before, at most 503 ms (too few samples) during "stall node 2 for 500ms", and 2.00 ms after recovery. ' +
-      'The target had recovered 0.5 s after the event started, and none of the 502 operations during the event failed.',
+    'The p99.9 latency was 2.00 ms before, at most 503 ms (too few samples) during "stall node 2 for 500ms", and 2.00 ms afterwards. ' +
+      'The event lasted 0.5 s, until the stalled node was running again, and none of the 502 operations during the event failed.',
   )
 })
 
@@ -96,7 +96,7 @@ test('the page has the phases, and its charts mark the restart of a node and the
   expect(eventsOf([{ ...stalled, events: [kill] }]).map(({ text }) => text)).toEqual([
     '2s kill node 2 for 5s',
     '7s the killed node restarts',
-    '9s recovered from "kill node 2 for 5s"',
+    '9s "kill node 2 for 5s" ends: the killed node is running again with all its data',
   ])
 })
 
@@ -113,10 +113,24 @@ test('an event that starts before the recovery from another one gets a phase tha
   ])
 })
 
+test('the answer names what ended the last events, and claims nothing about one that failed', () => {
+  const report = reportOf(
+    { '0s join': 1_000, '2s isolate node 1': 4_000, '3s kill node 2': 5_000 },
+    (due) => due + 1,
+  )
+  expect(phaseAnswers([report])[0]).toContain(
+    'The last event lasted 2.0 s, until the isolated node was reconnected and the killed node was running again with all its data, and none',
+  )
+  const events = stalled.events.map((event) => ({ ...event, error: 'refused' }))
+  expect(phaseAnswers([{ ...stalled, events }])[0]).toContain('The event lasted 0.5 s, and none')
+})
+
 test('failures count for their phase, and rank as the slowest operations in a comparison', () => {
   const failing = reportOf({ '5s kill node 2': undefined }, (due) => (due > 14_000 ? undefined : due + 1))
   expect(failing.phases.map(({ failed }) => failed)).toEqual([0, 999])
-  expect(phaseAnswers([failing])[0]).toMatch(/of successful operations .* not recovered .* 999 of the 10,000/)
+  expect(phaseAnswers([failing])[0]).toMatch(
+    /of successful operations .* ended before the killed node .* 999 of the 10,000/,
+  )
   const saved = JSON.parse(JSON.stringify(failing))
   expect(phaseAnswers([stalled, saved])[1]).toMatch(/^B \(a\): .* infinite during "kill node 2"/)
 })
