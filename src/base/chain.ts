@@ -10,6 +10,11 @@ export class Chain<T extends Link<T>> {
   size = 0
   last: T | undefined
 
+  /** The item must not be in another chain. */
+  has(item: T): boolean {
+    return item.previous !== undefined || item === this.first
+  }
+
   push(item: T): void {
     item.previous = this.last
     if (this.last === undefined) this.first = item

@@ -54,7 +54,7 @@ export class RelayedCalls {
   private readonly unsent = new Chain<Unsent>()
   /** The reads and stores that pass a burst of changes, which they need not wait for. */
   private readonly passing = new Chain<Unsent>()
-  private readonly unsentChanges = new Map<CacheCall, OpenCall>()
+  private unsentChanges = 0
   private unsentMessages = 0
   private readonly sent = new Map<number, SentCall>()
   private lastSent = 0
@@ -76,22 +76,24 @@ export class RelayedCalls {
   send(call: CacheCall): Promise<CallResult> {
     if (this.isHeld) return Promise.resolve(declined)
     const { unsent, passing } = this
-    const passes = call.type !== 'change' && this.unsentChanges.size >= limits.turnMessagesMax
+    const passes = call.type !== 'change' && this.unsentChanges >= limits.turnMessagesMax
     const backlog = passes ? passing : unsent
     if (backlog.size % limits.turnMessagesMax === 0) queueMicrotask(this.flush)
-    return new Promise((resolve) => {
-      const open = { call, resolve, previous: undefined, next: undefined }
-      backlog.push(open)
-      if (call.type === 'change') this.unsentChanges.set(call, open)
-    })
+    if (call.type === 'change') this.unsentChanges++
+    return new Promise((resolve) => backlog.push({ call, resolve, previous: undefined, next: undefined }))
   }
 
-  /** Frees a change whose call has failed, unless it has been sent. Its result then never arrives. */
-  withdraw(call: CacheCall): void {
-    const open = this.unsentChanges.get(call)
-    if (open === undefined) return
-    this.unsentChanges.delete(call)
-    this.unsent.remove(open)
+  /**
+   * Call this right after `send` for a change. The returned function frees the change, unless it has been
+   * sent. Its result then never arrives.
+   */
+  withdrawal(): () => void {
+    const { last } = this.unsent
+    return () => {
+      if (last === undefined || !this.unsent.has(last)) return
+      this.unsentChanges--
+      this.unsent.remove(last)
+    }
   }
 
   /** Returns a function that tells whether the last call so far has moved up, and is still waiting. */
@@ -102,7 +104,7 @@ export class RelayedCalls {
     return () => {
       const hasMoved = lastSent !== this.lastSent
       lastSent = this.lastSent
-      return hasMoved && last !== undefined && (last.previous !== undefined || last === unsent.first)
+      return hasMoved && last !== undefined && unsent.has(last)
     }
   }
 
@@ -147,7 +149,7 @@ export class RelayedCalls {
       const next = backlog.first
       if (next === undefined || 'message' in next) break
       backlog.remove(next)
-      if (next.call.type === 'change') this.unsentChanges.delete(next.call)
+      if (next.call.type === 'change') this.unsentChanges--
       const { call, resolve } = next
       const released = call.type === 'store' && call.releases ? call.lease : undefined
       this.sent.set(++this.lastSent, { resolve, released })
@@ -180,7 +182,6 @@ export class RelayedCalls {
   /** Declines the calls that have not been sent, and all later ones, because the holder is shutting down. */
   hold(): void {
     this.isHeld = true
-    this.unsentChanges.clear()
     for (const backlog of [this.passing, this.unsent]) {
       for (let next = backlog.first; next !== undefined; next = backlog.first) {
         backlog.remove(next)

@@ -113,9 +113,13 @@ test('a withdrawn change leaves the backlog, and the calls around it keep their 
     scopeSlots: [],
   }))
   const result = client.send(sent)
+  const withdrawSent = client.withdrawal()
   await Promise.resolve()
-  for (const call of waiting) void client.send(call)
-  for (const call of [sent, waiting[0], waiting[2]]) client.withdraw(call)
+  const withdrawals = waiting.map((call) => {
+    void client.send(call)
+    return client.withdrawal()
+  })
+  for (const withdraw of [withdrawSent, withdrawals[0], withdrawals[2], withdrawals[2]]) withdraw()
   client.postInOrder({ type: 'relay-invalidate' })
   for (let messages = 0; messages < 3; messages++) await deliver()
   expect(seen.map(({ text, type }) => text ?? type)).toEqual(['sent', 'b', 'd', 'relay-invalidate'])

@@ -51,6 +51,10 @@ class ChangeLine extends Line {
   readonly steps: Step[] = []
   turn: KeyTurn | undefined
 
+  constructor(readonly key: string) {
+    super()
+  }
+
   get deadlines(): CallDeadline[] {
     return this.steps.flatMap(({ callers }) => callers.map(({ deadline }) => deadline))
   }
@@ -83,7 +87,7 @@ export class KeyTurn {
 
   passWhenSlow(): void {
     const { passable } = this
-    void passable?.().then(() => this.passable === passable && this.onPassed?.())
+    void passable?.().then(() => this.passable === passable && !this.isPassed && this.onPassed?.())
   }
 }
 
@@ -104,7 +108,11 @@ export class ChangeQueue {
     if (line !== undefined) return enqueue(line, change)
     const turn = new KeyTurn([change.deadline])
     const applied = change.apply(turn)
-    if (applied instanceof Promise) void this.occupy(`${cache}\0${text}`, change, turn, applied)
+    if (!(applied instanceof Promise)) return applied
+    const occupied = new ChangeLine(`${cache}\0${text}`)
+    this.lines.set(occupied.key, occupied)
+    change.deadline.line = occupied
+    this.hold(occupied, change, turn, applied)
     return applied
   }
 
@@ -113,27 +121,40 @@ export class ChangeQueue {
     return this.lines.has(`${cache}\0${text}`)
   }
 
-  private async occupy(
-    key: string,
-    first: KeyChange,
-    turn: KeyTurn,
-    applied: Promise<unknown>,
-  ): Promise<void> {
-    const line = new ChangeLine()
-    this.lines.set(key, line)
-    first.deadline.line = line
-    let ending = await hold(line, first, turn, applied)
-    while (line.steps.length > 0) {
-      const hasMoved = line.turn?.deadlines.at(-1)?.outcome === 'succeeded'
-      for (const { callers } of line.steps)
-        for (const caller of callers)
-          if (!hasMoved || caller.deadline.kind !== 'elastic') keepDeadline(caller)
-      const step = line.steps.shift() as Step
-      const next = new KeyTurn(step.callers.map(({ deadline }) => deadline))
-      ending = await hold(line, step.change, next, start(step, next, ending))
+  /** Starts the key's next change when this one has ended, or has been passed. */
+  private hold(line: ChangeLine, change: KeyChange, turn: KeyTurn, applied: Promise<unknown>): void {
+    line.turn = turn
+    turn.line = line
+    turn.onPassed = () => {
+      turn.isPassed = true
+      turn.line = undefined
+      for (const deadline of turn.deadlines) deadline.leaveLine(false)
+      for (const deadline of line.deadlines) deadline.resume(now())
+      this.startNext(line, change.isDelete ? 'applied' : 'in-tier')
     }
-    this.lines.delete(key)
-    if (this.lines.size === 0 && this.raisedAt.size > 0) this.raisedAt.clear()
+    const end = (ending: Ending) => {
+      change.deadline.end(ending === 'applied')
+      change.onDone?.()
+      if (!turn.isPassed) this.startNext(line, ending)
+    }
+    applied.then(
+      () => end('applied'),
+      () => end('failed'),
+    )
+  }
+
+  private startNext(line: ChangeLine, previous: Ending): void {
+    if (line.steps.length === 0) {
+      this.lines.delete(line.key)
+      if (this.lines.size === 0 && this.raisedAt.size > 0) this.raisedAt.clear()
+      return
+    }
+    const hasMoved = line.turn?.deadlines.at(-1)?.outcome === 'succeeded'
+    for (const { callers } of line.steps)
+      for (const caller of callers) if (!hasMoved || caller.deadline.kind !== 'elastic') keepDeadline(caller)
+    const step = line.steps.shift() as Step
+    const turn = new KeyTurn(step.callers.map(({ deadline }) => deadline))
+    this.hold(line, step.change, turn, start(step, turn, previous))
   }
 
   /**
@@ -156,35 +177,6 @@ const queues = new WeakMap<WriteQueues, ChangeQueue>()
 
 export function changeQueueOf({ current }: ClusterCore): ChangeQueue {
   return getOrInsert(queues, current.requests.writes, () => new ChangeQueue())
-}
-
-/** Resolves when the key's next change may start. */
-function hold(
-  line: ChangeLine,
-  change: KeyChange,
-  turn: KeyTurn,
-  applied: Promise<unknown>,
-): Promise<Ending> {
-  line.turn = turn
-  turn.line = line
-  return new Promise((resolve) => {
-    turn.onPassed = () => {
-      turn.isPassed = true
-      turn.line = undefined
-      for (const deadline of turn.deadlines) deadline.leaveLine(false)
-      for (const deadline of line.deadlines) deadline.resume(now())
-      resolve(change.isDelete ? 'applied' : 'in-tier')
-    }
-    const end = (ending: Ending) => {
-      change.deadline.end(ending === 'applied')
-      change.onDone?.()
-      resolve(ending)
-    }
-    applied.then(
-      () => end('applied'),
-      () => end('failed'),
-    )
-  })
 }
 
 /**

@@ -4,6 +4,7 @@
 // Invariant: no wait outlasts its deadline by more than its `extraMs`, unless the holder has taken over the
 // deadline and is still responding.
 
+import { Chain, type Link } from '../../../base/chain.js'
 import { RingspunError } from '../../../base/errors.js'
 import type { Millis } from '../../../base/units.js'
 import { now } from '../../../runtime/threads/clock.js'
@@ -21,14 +22,23 @@ export interface WaitOptions {
   readonly extraMs?: Millis
   /** True if the wait only follows other work, and so need not keep the thread alive. */
   readonly isPassive?: boolean
+  /** Called if the wait fails at its deadline. */
+  readonly onLate?: () => void
 }
 
-const checks = new Set<(at: Millis, mayFail: boolean) => void>()
+interface Wait extends Link<Wait> {
+  check(at: Millis, mayFail: boolean): void
+}
+
+const waits = new Chain<Wait>()
 
 function checkAll(hasResumed: boolean): void {
   const at = now()
-  for (const check of checks) check(at, !hasResumed)
-  if (checks.size === 0) stopTicks(checkAll)
+  for (let wait = waits.first, next = wait; wait !== undefined; wait = next) {
+    next = wait.next
+    wait.check(at, !hasResumed)
+  }
+  if (waits.size === 0) stopTicks(checkAll)
 }
 
 export function lateError(subject: string): RingspunError {
@@ -41,7 +51,7 @@ export function waitFor<R>(
   deadline: CallDeadline,
   work: Promise<R>,
   subject: string,
-  { progress, replies, extraMs = 0, isPassive = false }: WaitOptions = {},
+  { progress, replies, extraMs = 0, isPassive = false, onLate }: WaitOptions = {},
 ): Promise<R> {
   startTicks(checkAll)
   let replied = replies?.()
@@ -57,11 +67,17 @@ export function waitFor<R>(
       }
       if (!mayFail || at < (holder ?? deadline).endsAt(at) + extraMs) return
       end()
+      onLate?.()
       reject(lateError(subject))
     }
     const release = isPassive ? undefined : referenceTicks()
-    const end = () => checks.delete(check) && release?.()
-    checks.add(check)
+    const wait = { check, previous: undefined, next: undefined }
+    const end = () => {
+      if (!waits.has(wait)) return
+      waits.remove(wait)
+      release?.()
+    }
+    waits.push(wait)
     work.then(
       (result) => {
         end()

@@ -12,6 +12,7 @@ import type { Lease } from '../../../runtime/threads/leases.js'
 import { errorOfFailure } from '../../attach/failures.js'
 import type { Failure } from '../../attach/handle.js'
 import type { CallDeadline } from '../../requests/window/deadline.js'
+import { fenceMsMax, waitFor } from '../changes/change-waits.js'
 import { holder } from '../thread/circuit-breaker.js'
 import type { CacheTables } from '../thread/tables.js'
 import { CacheEntry, missingEntry } from './entry.js'
@@ -40,13 +41,8 @@ export class HolderCalls {
     return !this.tables.isDetached && !this.tables.holdsWrites(this.path.bucket.name)
   }
 
-  /** Follows the change that has just been made, until it is sent. */
-  progress(): () => boolean {
-    return this.calls.progress()
-  }
-
   /** Returns a number that changes whenever the holder responds. */
-  readonly replies = (): number => this.calls.replies
+  private readonly replies = (): number => this.calls.replies
 
   /** Resolves to `missingEntry` if the key has no entry, and to undefined if the nodes must be asked. */
   read(text: string, isOutcome: boolean, terms: LeaseTerms | undefined): Promise<CacheEntry | undefined> {
@@ -113,15 +109,16 @@ export class HolderCalls {
     })
   }
 
-  /** Sends a set or delete. Pass the result to `existedIn`. */
-  change(call: ChangeCall): Promise<CallResult> {
+  /** Sends a set or delete, and fails at its deadline. Pass the result to `existedIn`. */
+  change(call: ChangeCall, deadline: CallDeadline): Promise<CallResult> {
+    const { calls, replies } = this
     this.path.warnIfTooLarge(call.entry.length)
-    return this.calls.send(call)
-  }
-
-  /** Call this when a change has failed without a result, so that its value is freed. */
-  withdraw(call: ChangeCall): void {
-    this.calls.withdraw(call)
+    return waitFor(deadline, calls.send(call), 'the holder process', {
+      progress: calls.progress(),
+      replies,
+      extraMs: fenceMsMax,
+      onLate: calls.withdrawal(),
+    })
   }
 
   /**
