@@ -147,12 +147,17 @@ export class TierOrder<Write> {
         other.write = call.write
         this.relist(other, call.number, call.isSet ? call.tags : other.tags)
       }
+    this.markInTier(call, 'sent')
+  }
+
+  /** Unlike `markSent`, this overtakes nothing. A call that is `slow` also holds up no change of its key. */
+  markInTier(call: TierCall<Write>, state: 'sent' | 'slow'): void {
     call.ahead = call.wake = undefined
     call.isInDoubt = false
     call.since = now()
     startTicks(this.tick)
     this.inTier.push(call)
-    call.setState('sent')
+    call.setState(state)
   }
 
   /** Call this whenever the tier responds. */

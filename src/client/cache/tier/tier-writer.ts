@@ -2,8 +2,8 @@
 // write-behind tier.
 //
 // Invariant: when the calls of a key have ended, the tier holds the result of the last one, or nothing. A
-// write-behind tier always holds that result. Only the application's own `delete` deletes a key, because the
-// tier may have the only copy.
+// write-behind tier always holds that result. A repair never deletes a key, because the tier may have the
+// only copy. Only the application's `delete` does, and a load whose value is invalidated during its write.
 
 import { getOrInsert } from '../../../base/maps.js'
 import type { Millis } from '../../../base/units.js'
@@ -78,10 +78,7 @@ export class TierWriter<T> {
   /** Gives a place to a load's write that is still in the tier when its load stops waiting for it. */
   followLoaded(key: string, write: TierWrite<T>, written: Promise<void>): void {
     const call = this.order.enter(key, write.tags)
-    // It overtakes nothing, and holds up nothing.
-    call.setState('slow')
     this.send(call, key, write, written).catch((error: unknown) => tierFailed(this.cache, 'set', error))
-    call.setState('slow')
   }
 
   async remove(call: Call<T>, key: string): Promise<void> {
@@ -185,7 +182,8 @@ export class TierWriter<T> {
     // An invalidation may have overtaken the call already.
     for (let next: Request = this.repairOf(call, write) ?? 'write'; ; ) {
       const { write: current } = call
-      this.order.markSent(call)
+      if (sent === undefined) this.order.markSent(call)
+      else this.order.markInTier(call, 'slow')
       await (sent ?? this.request(key, call, next)).catch((error: unknown) => failures.push(error))
       sent = undefined
       this.order.noteResponse(call)
