@@ -79,6 +79,8 @@ test.each([
   ['fails', false],
   ['ends without its node', false],
 ])('when a change %s, the deadline of the next one moves: %s', async (how, moves) => {
+  // The previous test has kept the event loop from turning, and a deadline would excuse the rest of that pause.
+  await sleep(1)
   const { call, next } = open()
   const [first, second] = [elastic(5_000), elastic(5_000)]
   const calls = Promise.allSettled([call('set 1', 'key', first), call('set 2', 'key', second)])
