@@ -119,6 +119,32 @@ describe.concurrent('a write-through tier', () => {
     await expect.poll(stored).toEqual({})
   })
 
+  test("does not receive a load's slow write again after an invalidation has passed it", async () => {
+    const { cache, calls, hold, stored } = open()
+    const release = hold('set 1')
+    await cache.getOrSet('a', () => 1, tagged)
+    await sleep(1_500)
+    await cache.invalidate('team', 'gone')
+    release()
+    await vi.waitUntil(() => calls.length > 2, { timeout: 10_000 })
+    await expect.poll(stored).toEqual({})
+    expect(calls.filter((call) => call === 'set 1')).toHaveLength(1)
+  })
+
+  test('serves no repaired value whose invalidation has failed', async () => {
+    const invalidate = async (tags) => {
+      if (tags[0] !== 'team') throw new Error('connection reset')
+    }
+    const { cache, hold, sent } = open({ invalidate })
+    const release = hold('set 1')
+    const slow = cache.set('a', 1, tagged)
+    await sent('set 1')
+    await cache.invalidate('team', 'gone')
+    release()
+    await expect(slow).rejects.toThrow('connection reset')
+    expect(await cache.get('a')).toBeUndefined()
+  })
+
   test('keeps a later set when it repairs one that an invalidation has passed', async () => {
     const { cache, hold, stored } = open()
     const release = hold('set 1')

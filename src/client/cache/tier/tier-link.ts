@@ -16,7 +16,7 @@ import type { KeepOptions, Tier, TierEntry } from '../api/api.js'
 import { checkTags } from '../api/options.js'
 import type { Head } from '../store/entry.js'
 import { plainTag } from '../store/key-space.js'
-import type { TierWrite, TierWriter } from './tier-writer.js'
+import { type TierWrite, type TierWriter, voidTag } from './tier-writer.js'
 
 /** The longest time that a load waits for its write to the tier. */
 const writeMsMax: Millis = 1_000
@@ -164,6 +164,7 @@ export class TierLink<T> {
       if (writer.isOutdated(key)) return undefined
       const known = writer.buffered(key) ?? (await this.tier.get(key, signal))
       if (known === undefined || known === null || known.value === undefined) return undefined
+      if (known.tags?.includes(voidTag)) return undefined
       const tags = checkTags(known.tags?.filter((tag) => !tag.startsWith('\0')))
       const hasPlainTag = known.tags?.includes(plainTag) === true
       return { value: known.value, expiresAt: known.expiresAt, tags, hasPlainTag }

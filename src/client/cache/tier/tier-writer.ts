@@ -2,8 +2,8 @@
 // write-behind tier.
 //
 // Invariant: when the calls of a key have ended, the tier holds the result of the last one, or nothing. A
-// write-behind tier always holds that result. A repair never deletes a key, because the tier may have the
-// only copy. Only the application's `delete` does, and a load whose value is invalidated during its write.
+// write-behind tier always holds that result. The cache itself deletes only values that it has loaded,
+// because the tier may have the only copy of the others.
 
 import { getOrInsert } from '../../../base/maps.js'
 import type { Millis } from '../../../base/units.js'
@@ -15,7 +15,7 @@ import type { ChangeQueue } from '../changes/change-queue.js'
 import type { TierCall } from './tier-call.js'
 import { TierOrder } from './tier-order.js'
 
-/** The only tag of a value that a repair has written. */
+/** The only tag of a value that a repair has written. Such a value is a miss, even before its invalidation. */
 export const voidTag = '@ringspun:void'
 
 export interface TierWrite<T> extends TierSetOptions {
@@ -196,10 +196,14 @@ export class TierWriter<T> {
     if (failures.length > 0) throw failures[0]
   }
 
-  /** A void value is invalidated by a tag of its own, so that no other entry is lost. */
+  /**
+   * A void value is invalidated by a tag of its own, so that no other entry is lost. A loaded one is deleted
+   * instead, because the tier may have rejected it in favor of another host's value.
+   */
   private async request(key: string, { write, how }: Call<T>, request: Request): Promise<void> {
     const { tier } = this
-    if (write === undefined) return tier.delete?.(key)
+    const isVoidLoad = request === 'void' && write?.isLoaded === true && tier.delete !== undefined
+    if (write === undefined || isVoidLoad) return tier.delete?.(key)
     if (request === 'write' || tier.invalidate === undefined) return tier.set?.(key, write.value, write)
     await tier.set?.(key, write.value, { expiresAt: write.expiresAt, tags: [voidTag], isLoaded: false })
     await tier.invalidate([voidTag], how)
