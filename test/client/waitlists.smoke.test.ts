@@ -149,3 +149,25 @@ test('a long batch of updates queues again, so that other threads get their turn
   expect(left.mock.calls.length).toBeGreaterThan(1)
   expect((await rows.get('long batch')).value).toBe(8)
 })
+
+test('a batch starts no function that would still be running after its turn', async () => {
+  contend().release()
+  let running = 0
+  const runningAtEnd = []
+  const { leases } = cluster.core.current.caches
+  const release = leases.release.bind(leases)
+  const left = vi.spyOn(leases, 'release').mockImplementation((lease) => {
+    runningAtEnd.push(running)
+    release(lease)
+  })
+  onTestFinished(() => left.mockRestore())
+  const slow = async (value = 0) => {
+    running++
+    await setTimeout(300)
+    running--
+    return value + 1
+  }
+  await Promise.all(Array.from({ length: 5 }, () => update('slow batch', slow)))
+  expect(runningAtEnd.length).toBeGreaterThan(1)
+  expect(Math.max(...runningAtEnd)).toBe(0)
+})

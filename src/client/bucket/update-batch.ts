@@ -103,8 +103,7 @@ class UpdateBatch {
         else if (!waitlist.isJoined && waitlist.expectsWrite) await this.joinWaitlist(now() + briefWaitMs)
         else if (this.hasTurn && waitlist.needsRenewal) await waitlist.waitUntilFirst(() => this.hasUpdates())
         if (this.hasUpdates()) await this.round()
-        if (this.hasTurn && now() > this.turnEndsAt && this.hasUpdates() && this.updates[0] !== head)
-          await this.yieldTurn()
+        if (this.isTurnOver && this.hasUpdates() && this.updates[0] !== head) await this.yieldTurn()
       }
     } catch (error) {
       for (const update of this.updates) update.failLike(error)
@@ -121,6 +120,10 @@ class UpdateBatch {
     this.turnEndsAt = now() + turnMsMax
     // Later arrivals wait for the next batch, behind the other threads.
     this.gather()
+  }
+
+  private get isTurnOver(): boolean {
+    return this.hasTurn && now() > this.turnEndsAt
   }
 
   private yieldTurn(): Promise<void> {
@@ -157,6 +160,8 @@ class UpdateBatch {
       const input = steps.at(-1)?.version ?? base
       // An update's last attempt must not depend on the fate of other updates.
       if (steps.length > 0 && (update.triesLeft <= 1 || now() >= closesAt)) break
+      // The next thread would replace the function's input.
+      if (steps.length > 0 && this.isTurnOver) break
       let outcome = this.outcomeOf(update, input)
       while (outcome === undefined && !update.isSettled) {
         const until = Math.min(closesAt, (update.invocation as Invocation<unknown>).yieldsAt)
