@@ -29,7 +29,7 @@ function startLine() {
       ended.served++
       waiting.shift().end(true)
     })
-  return { ...virtual, line, join, run, ended }
+  return { ...virtual, line, join, run, ended, waiting }
 }
 
 describe('a line', () => {
@@ -60,6 +60,17 @@ describe('a line', () => {
       run(900, 300, 300)
     }
     run(60_000, 300, 300)
+    expect([ended.refused, ended.expired]).toEqual([0, 0])
+  })
+
+  test('refuses no worker that returns after an abort', () => {
+    const { join, run, ended, waiting } = startLine()
+    for (let workers = 0; workers < 30; workers++) join()
+    for (let aborts = 0; aborts < 100; aborts++) {
+      run(600, 300, 300)
+      waiting.pop().end(false)
+      join()
+    }
     expect([ended.refused, ended.expired]).toEqual([0, 0])
   })
 
@@ -108,7 +119,7 @@ describe("while the application's function runs", () => {
     expect(deadline.endsAt(state.now)).toBe(deadline.earliestEnd + 11_000)
   })
 
-  test('a call of a burst moves when the oldest function returns, and no other call does', async () => {
+  test('a call of a burst moves when an older function returns, and no other call does', async () => {
     const { state, join } = startLine()
     const [first, running, last, writing, single] = Array.from({ length: 5 }, () => join(new Line()))
     for (const deadline of [first, running, last, writing]) deadline.startWaiting('b\0k', state.now)
@@ -123,6 +134,22 @@ describe("while the application's function runs", () => {
     }
     const gained = [running, writing, single].map((each) => each.endsAt(state.now) - each.earliestEnd)
     expect(gained).toEqual([50, 0, 0])
+  })
+
+  test('one that hangs hides no progress from the later ones', async () => {
+    const { state, join } = startLine()
+    const calls = Array.from({ length: 5 }, () => join(new Line()))
+    const finish = calls.map((deadline) => {
+      deadline.startWaiting('b\0k', state.now)
+      let resolve = () => {}
+      deadline.duringFunction(new Promise((given) => (resolve = given)))
+      return resolve
+    })
+    for (const at of [1, 3]) {
+      state.now += 50
+      await finish[at]()
+    }
+    expect([0, 2, 4].map((at) => calls[at].endsAt(state.now) - calls[at].earliestEnd)).toEqual([0, 50, 100])
   })
 })
 

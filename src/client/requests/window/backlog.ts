@@ -6,18 +6,11 @@
 
 import { Chain, type Link } from '../../../base/chain.js'
 import type { Millis } from '../../../base/units.js'
+import { RunningFunctions } from './running-functions.js'
 
 export interface WaitingCall extends Link<WaitingCall> {
   readonly timeoutMs: Millis
   readonly joinedAt: Millis
-}
-
-export interface RunningFunction extends Link<RunningFunction> {
-  /** The total of the thread's pauses when the function started. */
-  readonly pausedBefore: Millis
-  readonly backlog: Backlog | undefined
-  /** The backlog's `returnedAt` at that time. */
-  readonly returnedBefore: Millis | undefined
 }
 
 /** A longer gap between two peaks counts as this long, and an overload ends this long after a refusal. */
@@ -29,9 +22,7 @@ export class Backlog {
   readonly calls = new Chain<WaitingCall>()
   /** True from a refusal on arrival until the queue is short again. No timeout is extended meanwhile. */
   isOverloaded = false
-  /** The calls' functions that are running, and the real time at which the oldest one last returned. */
-  readonly functions = new Chain<RunningFunction>()
-  returnedAt: Millis = 0
+  readonly functions = new RunningFunctions()
   private refusedAt: Millis = Number.NEGATIVE_INFINITY
   /** How many more calls can join without a new peak. */
   private belowPeak = 0
@@ -72,9 +63,9 @@ export class Backlog {
     this.peakTick = tickedAt
   }
 
-  remove(call: WaitingCall, isSuccess: boolean): void {
+  remove(call: WaitingCall, makesRoom: boolean): void {
     this.calls.remove(call)
-    if (isSuccess) this.belowPeak++
+    if (makesRoom) this.belowPeak++
   }
 
   noteRefusal(at: Millis): void {

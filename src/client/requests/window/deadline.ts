@@ -9,9 +9,10 @@ import { getOrInsert } from '../../../base/maps.js'
 import type { Key, Millis } from '../../../base/units.js'
 import type { RequestOptions } from '../../api/api.js'
 import { writtenBucket } from '../../catalog/write-gate.js'
-import { Backlog, type RunningFunction, type WaitingCall } from './backlog.js'
+import { Backlog, type WaitingCall } from './backlog.js'
 import type { Line, LinePlace } from './line.js'
 import type { PauseClock } from './pause-clock.js'
+import { type RunningFunction, RunningFunctions } from './running-functions.js'
 
 export interface Deadline {
   readonly timeoutMs: Millis
@@ -178,7 +179,8 @@ export class CallDeadline implements Deadline, WaitingCall {
   /** The call keeps the time that the line has given it so far. */
   leaveLine(isSuccess: boolean): void {
     this.followLine()
-    if (this.place !== undefined) this.line?.leave(this.place, isSuccess)
+    if (this.place !== undefined)
+      this.line?.leave(this.place, isSuccess, this.thread.now() < this.earliestEnd)
     this.line = this.place = undefined
   }
 
@@ -197,8 +199,7 @@ export class CallDeadline implements Deadline, WaitingCall {
 
   private followLine(): void {
     if (this.line !== undefined && this.isWaiting) this.moveTo(this.line.movedAt)
-    const returnedAt = this.running?.backlog?.returnedAt
-    if (returnedAt !== this.running?.returnedBefore) this.moveTo(returnedAt ?? 0)
+    if (this.running !== undefined) this.moveTo(this.running.queue.movedAt(this.running))
   }
 
   private moveTo(time: Millis): void {
@@ -224,35 +225,24 @@ export class CallDeadline implements Deadline, WaitingCall {
     this.pausesFrom = at
   }
 
-  /**
-   * Follows an asynchronous function of the application, which needs no node, so all pauses are excused. The
-   * functions of a burst may wait for each other, as for a pool, so they move with the oldest one.
-   */
+  /** Follows an asynchronous function of the application, which needs no node, so all pauses are excused. */
   duringFunction(returned: Promise<unknown>): void {
-    const { backlog, thread } = this
-    const pausedBefore = thread.pauses.pausedMs(thread.now())
-    const running = {
-      pausedBefore,
-      backlog,
-      returnedBefore: backlog?.returnedAt,
-      previous: undefined,
-      next: undefined,
-    }
+    const { thread } = this
+    const queue = this.backlog?.functions ?? new RunningFunctions()
     this.endFunction()
+    const running = queue.start(thread.now(), thread.pauses.pausedMs(thread.now()))
     this.running = running
-    backlog?.functions.push(running)
     const end = () => {
       if (this.running !== running) return
       this.followLine()
-      if (backlog?.functions.first === running) backlog.returnedAt = thread.now()
-      this.endFunction()
-      this.noteResponse(pausedBefore)
+      this.endFunction(thread.now())
+      this.noteResponse(running.pausedBefore)
     }
     returned.then(end, end)
   }
 
-  private endFunction(): void {
-    this.running?.backlog?.functions.remove(this.running)
+  private endFunction(returnedAt?: Millis): void {
+    this.running?.queue.end(this.running, returnedAt)
     this.running = undefined
   }
 

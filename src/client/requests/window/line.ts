@@ -45,8 +45,9 @@ export class Line {
     return place
   }
 
-  leave(place: LinePlace, isSuccess: boolean): void {
-    this.backlog?.remove(place, isSuccess)
+  /** A call that ends before its timeout, as by an abort, makes room for the one that replaces it. */
+  leave(place: LinePlace, isSuccess: boolean, isEarly: boolean): void {
+    this.backlog?.remove(place, isSuccess || isEarly)
     if (isSuccess) this.served++
   }
 }
