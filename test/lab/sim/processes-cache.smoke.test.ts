@@ -12,6 +12,12 @@ const pinned = [
   1_030_328,
   // The tier lost a set that nothing had superseded.
   1_020_302,
+  // A delete that was combined with other changes did not report the value of a waiting set.
+  1_034_202,
+  // A default invalidation removed a waiting set instead of leaving it stale.
+  1_008_317,
+  // Another host read the value of a set that had been refused.
+  1_029_393,
   // A silent tier kept a closed process alive.
   1_020_686,
   // While a delete waited, a get read a value that a discarded write-behind value had replaced.
