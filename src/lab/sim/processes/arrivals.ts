@@ -57,5 +57,7 @@ function keepsGrowing(calls: readonly Call[], from: Millis, until: Millis): bool
     calls.filter(({ startedAt, endedAt }) => startedAt <= time && time < endedAt)
   for (let time = from; time < until; time += gapMsMax)
     if (!calls.some(({ startedAt }) => time < startedAt && startedAt <= time + gapMsMax)) return false
-  return openAt(until).length > openAt(from).length
+  // A queue may first grow back to an earlier peak. From then on, its size only fluctuates.
+  const early = calls.filter(({ startedAt }) => from <= startedAt && startedAt <= from + defaultTimeoutMs)
+  return early.every(({ startedAt }) => openAt(startedAt).length < openAt(until).length)
 }
