@@ -22,7 +22,7 @@ const busySlackMs: Millis = 3_000
 export function checkCalls(history: History, plan: Plan, fail: Fail): void {
   const successes = new Map<Client, Call[]>()
   for (const call of history.calls)
-    if (call.outcome === 'ok') getOrInsert(successes, call.client, () => []).push(call)
+    if (isServed(call)) getOrInsert(successes, call.client, () => []).push(call)
   for (const call of history.calls) {
     const { error, outcome, client } = call
     if (outcome === 'open') {
@@ -38,6 +38,11 @@ export function checkCalls(history: History, plan: Plan, fail: Fail): void {
     else if (givesUpEarly(call)) fail('a call gives up before its deadline', call, error.message)
     else if (!isExcused(call, history)) fail('a call fails without a reason', call, error.message)
   }
+}
+
+/** An update that finds siblings has read them, so its queue has moved. */
+function isServed({ outcome, name, error }: Call): boolean {
+  return outcome === 'ok' || (/update/i.test(name) && error?.code === 'too-many-siblings')
 }
 
 /** If only the replicas find too many siblings, the put fails as `quorum-lost`, with their details. */
