@@ -5,13 +5,14 @@
 
 import type { Millis } from '../../../base/units.js'
 import type { Fail } from './check-calls.js'
-import type { Client, History } from './history.js'
+import type { Call, Client, History } from './history.js'
 import { type Reached, reachableObjects } from './system/heap.js'
 
 /** The time that the library gets to clean up after a call. */
 const cleanupMs: Millis = 1_000
-/** A load answers its calls before its write has ended, which beside a hung node may take this long. */
-const loadMsMax: Millis = 8_000
+/** Beside a hung node, a write that outlasts its call may take this long. */
+const inFlightMsMax: Millis = 8_000
+const stuckMsMin: Millis = 250
 const pollMs: Millis = 250
 /** A thread that has been idle for this long has been checked. */
 export const idleMs: Millis = cleanupMs + pollMs
@@ -46,11 +47,11 @@ export function watchLeftovers(client: Client, history: History, fail: Fail): vo
     // Beside a long fault, a thread is rarely idle. Each of its recent calls accounts for a value per place.
     if (!ended.some(({ outcome }) => recent === 0 || outcome !== 'ok')) return
     checkedUntil = until
-    const loads = callsAfter(until - loadMsMax).filter(
-      ({ name, endedAt }) => name === 'load' && endedAt <= until,
+    const inFlight = callsAfter(until - inFlightMsMax).filter(
+      (call) => call.endedAt <= until && mayLeaveWrite(call),
     )
     for (const [place, count] of heldValues(reachableObjects(thread, client.cluster))) {
-      if (count <= recent + loads.length + reusedBuffersMax) continue
+      if (count <= recent + inFlight.length + reusedBuffersMax) continue
       const text = `${thread.name} has ${recent} recent calls at ${system.now.toFixed(1)}, but ${count} values in ${place}`
       fail('a queue holds the values of calls that have ended', text)
     }
@@ -61,6 +62,11 @@ export function watchLeftovers(client: Client, history: History, fail: Fail): vo
     if (kept.length > 0 && callsAfter(system.now).length === 0)
       fail('a closed cluster keeps its thread alive', `${thread.name} still has ${kept.join(', ')}`)
   })
+}
+
+/** A load does not wait for its write, and a `set` that has waited for a hung node only removes the value. */
+function mayLeaveWrite({ name, outcome, startedAt, endedAt }: Call): boolean {
+  return name === 'load' || (name === 'set' && outcome === 'ok' && endedAt - startedAt >= stuckMsMin)
 }
 
 /** Returns the number of values in each place, the largest first. */
