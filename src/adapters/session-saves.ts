@@ -15,9 +15,11 @@ interface Version {
   readonly context: ContextToken | undefined
 }
 
+export type Renewal = (Version & { readonly written: boolean }) | undefined
+
 interface Origin {
   readonly id: string
-  /** The latest version that this copy was read from or saved as, once its saves have settled. */
+  /** The latest version that this copy was read from, saved or renewed as, once its saves have settled. */
   version: Version | Promise<Version>
 }
 
@@ -34,6 +36,19 @@ export class SessionSaves {
   noteCreated(session: object, data: object): void {
     const origin = this.origins.get(data)
     if (origin !== undefined) this.origins.set(session, { ...origin })
+  }
+
+  /** A request knows the version that its own renewal has written. */
+  renew(id: string, session: object, write: (isCurrent: boolean) => Promise<Renewal>): Promise<Renewal> {
+    const renewed = this.home.change(id, write)
+    const origin = this.origins.get(session)
+    if (origin?.id !== id) return renewed
+    const known = origin.version
+    origin.version = renewed.then(
+      (result) => (result?.written ? result : known),
+      () => known,
+    )
+    return renewed
   }
 
   /** Resolves without writing if the session has been destroyed. */

@@ -9,7 +9,7 @@ import { threadWall } from '../runtime/threads/clock.js'
 import { type BucketSource, checkedBucket, expiryAfter } from './checked-bucket.js'
 import { checkPeerVersion } from './peer-versions.js'
 import { SessionHome } from './session-home.js'
-import { belongsToRequest, SessionSaves } from './session-saves.js'
+import { belongsToRequest, type Renewal, SessionSaves } from './session-saves.js'
 
 export type { BucketSource }
 
@@ -214,7 +214,7 @@ async function renewSession(
   { cookie }: Any,
   expiresAt: Millis,
   isCurrent: boolean,
-): Promise<unknown> {
+): Promise<Renewal> {
   if (!isCurrent) {
     // Rewriting a stale copy would undo a logout on another host, so it waits until half the timeout has
     // passed.
@@ -269,7 +269,7 @@ export function sessionStore(of: BucketSource): SessionStore {
     touch: (id, session, callback) =>
       callBack(
         write(id, session, (bucket, expiresAt) =>
-          home.change(id, (isCurrent) => renewSession(bucket, id, session, expiresAt, isCurrent)),
+          saves.renew(id, session, (isCurrent) => renewSession(bucket, id, session, expiresAt, isCurrent)),
         ),
         callback,
       ),

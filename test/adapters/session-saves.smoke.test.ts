@@ -68,6 +68,18 @@ describe.each([false, true])('with exact: %s', (exact) => {
     expect(await user()).toBe('cat')
   })
 
+  test("a session that expires after its request's own renewal is saved", async () => {
+    const { call, create, save, user } = open(exact)
+    await save(create(), 'ann')
+    const own = await call('load', 'id')
+    own.cookie.maxAge = 300
+    await call('touch', 'id', own)
+    await expect.poll(user, { timeout: 10_000 }).toBeUndefined()
+    own.cookie.maxAge = 600_000
+    await save(own, 'bob')
+    expect(await user()).toBe('bob')
+  })
+
   test('a save with an expired cookie ends the session, but its request can save it again', async () => {
     const { call, create, save, user } = open(exact)
     await save(create(), 'ann')
