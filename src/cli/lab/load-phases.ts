@@ -27,8 +27,8 @@ export function actionOf(text: string): string {
 
 /** Returns the condition that ends an event, as a clause. `heal` has none. */
 export function endOf({ type }: EventReport, verb: 'is' | 'was'): string | undefined {
-  if (type === 'kill') return `the killed node ${verb} running again with all its data`
-  if (type === 'wipe') return `the wiped node ${verb} running again with all its data`
+  if (type === 'kill') return `the killed node ${verb} running again and caught up`
+  if (type === 'wipe') return `the wiped node ${verb} running again and caught up`
   if (type === 'stall') return `the stalled node ${verb} running again`
   if (type === 'isolate') return `the isolated node ${verb} reconnected`
   return type === 'join' || type === 'leave' ? `the transfer of partitions ${verb} complete` : undefined
@@ -86,6 +86,8 @@ export function phaseAnswers(reports: readonly LoadReport[]): string[] {
   })
   const measured = reports.filter(({ phases }) => phases !== undefined)
   const caveats = [
+    measured.some(({ check }) => (check?.lost ?? 0) > 0) &&
+      'The run FAILED its check of the data: some keys had a missing or wrong value.',
     measured.some(({ arrivals }) => arrivals === undefined) &&
       'A closed loop sends less while the target is slow, which hides most of a fault: set --rate.',
     measured.some(({ otherProgramsShare }) => busyMachineWarning(otherProgramsShare) !== undefined) &&

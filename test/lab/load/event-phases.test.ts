@@ -96,7 +96,7 @@ test('the page has the phases, and its charts mark the restart of a node and the
   expect(eventsOf([{ ...stalled, events: [kill] }]).map(({ text }) => text)).toEqual([
     '2s kill node 2 for 5s',
     '7s the killed node restarts',
-    '9s "kill node 2 for 5s" ends: the killed node is running again with all its data',
+    '9s "kill node 2 for 5s" ends: the killed node is running again and caught up',
   ])
 })
 
@@ -119,7 +119,7 @@ test('the answer names what ended the last events, and claims nothing about one 
     (due) => due + 1,
   )
   expect(phaseAnswers([report])[0]).toContain(
-    'The last event lasted 2.0 s, until the isolated node was reconnected and the killed node was running again with all its data, and none',
+    'The last event lasted 2.0 s, until the isolated node was reconnected and the killed node was running again and caught up, and none',
   )
   const events = stalled.events.map((event) => ({ ...event, error: 'refused' }))
   expect(phaseAnswers([{ ...stalled, events }])[0]).toContain('The event lasted 0.5 s, and none')
@@ -138,6 +138,7 @@ test('failures count for their phase, and rank as the slowest operations in a co
 test('the answer has a caveat for a closed loop, and for a busy machine', () => {
   expect(phaseAnswers([{ ...stalled, arrivals: undefined }]).at(-1)).toContain('set --rate')
   expect(phaseAnswers([{ ...stalled, otherProgramsShare: 0.5 }]).at(-1)).toContain('machine busy')
+  expect(phaseAnswers([{ ...stalled, check: { lost: 1 } }]).at(-1)).toContain('missing or wrong value')
   expect(phaseAnswers([stalled])).toHaveLength(1)
 })
 
