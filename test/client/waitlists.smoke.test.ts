@@ -150,6 +150,25 @@ test('a long batch of updates queues again, so that other threads get their turn
   expect((await rows.get('long batch')).value).toBe(8)
 })
 
+test("a slow read does not use up a batch's turn", async () => {
+  contend().release()
+  const { requests } = cluster.core.current
+  const { sendFor } = requests.admitted
+  const spies = [
+    vi.spyOn(cluster.core.current.shared, 'read').mockReturnValue(undefined),
+    vi
+      .spyOn(requests.admitted, 'sendFor')
+      .mockImplementation((...read) => setTimeout(300).then(() => sendFor(...read))),
+    vi.spyOn(requests, 'sendWrite'),
+  ]
+  onTestFinished(() => {
+    for (const spy of spies) spy.mockRestore()
+  })
+  await Promise.all(Array.from({ length: 20 }, () => update('slow read', increment)))
+  expect(spies[1]).toHaveBeenCalled()
+  expect(spies[2].mock.calls.length).toBeLessThan(10)
+})
+
 test('a batch starts no function that would still be running after its turn', async () => {
   contend().release()
   let running = 0

@@ -319,7 +319,10 @@ class UpdateBatch {
 
   private async readByMessages(): Promise<Version> {
     const { core, keys } = this.first.writes
+    const begunAt = now()
     const found = await traced('bucket', this, 'get', this.fetch, this.first.userKey)
+    // A slow read must not use up the turn, or each round would write only one update.
+    this.turnEndsAt += now() - begunAt
     core.current.meter.countValues(keys.counts, valuesIn(found.object))
     return versionOf(found)
   }
