@@ -46,6 +46,18 @@ describe('a line', () => {
     expect(ended.longestMs).toBeLessThan(8_000)
   })
 
+  test('does not keep growing if some of its calls have a longer timeout', () => {
+    const { state, deadlines, line, waiting, run, ended } = startLine()
+    for (let round = 0; round < 100; round++) {
+      run(2_000, 250, 400)
+      const patient = Object.assign(new CallDeadline(deadlines, 60_000, 'fixed'), { line })
+      expect(patient.joinLine(state.now)).toBe(true)
+      waiting.push(patient)
+    }
+    expect(ended.expired).toBe(0)
+    expect(ended.longestMs).toBeLessThan(8_000)
+  })
+
   test('serves a burst whole, also beside steady calls', () => {
     const { join, run, ended } = startLine()
     for (let count = 0; count < 200; count++) join()

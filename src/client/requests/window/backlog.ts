@@ -24,7 +24,7 @@ export class Backlog {
   isOverloaded = false
   readonly functions = new RunningFunctions()
   private refusedAt: Millis = Number.NEGATIVE_INFINITY
-  /** How many more calls can join without a new peak. */
+  /** How many more calls can join without a new peak. It is negative beyond the peak of an overload. */
   private belowPeak = 0
   /** The real time for which the queue has grown since it was short, and the tick of its peak. */
   private grownMs: Millis = 0
@@ -33,13 +33,14 @@ export class Backlog {
   /** A peak must exceed the last one by this multiple of the square root of its size. */
   constructor(private readonly margin = 1) {}
 
-  /** Whether the queue has grown for longer than a timeout. */
+  /** Whether the queue has grown for longer than the timeout of its oldest call. */
   get isSustained(): boolean {
     return this.grownMs > (this.calls.first?.timeoutMs ?? 0)
   }
 
-  get isAtPeak(): boolean {
-    return this.belowPeak === 0
+  /** Whether the queue has grown for longer than this, and one more call would make it longer than ever. */
+  keepsGrowingAfter(ms: Millis): boolean {
+    return this.grownMs > ms && this.belowPeak <= 0
   }
 
   /**
@@ -55,11 +56,13 @@ export class Backlog {
       this.grownMs = 0
       this.isOverloaded = false
     } else if (this.belowPeak > 0 || isExcused) {
-      this.belowPeak = Math.max(0, this.belowPeak - 1)
+      if (this.belowPeak > 0) this.belowPeak--
       return
     } else this.grownMs += Math.min(gapMsMax, tickedAt - this.peakTick)
+    // An overload keeps its peak, or each call that is admitted for its longer timeout would raise it.
+    if (this.isOverloaded) this.belowPeak--
     // The size fluctuates by about this much if items do other work between their steps.
-    this.belowPeak = Math.floor(this.margin * Math.sqrt(this.calls.size))
+    else this.belowPeak = Math.floor(this.margin * Math.sqrt(this.calls.size))
     this.peakTick = tickedAt
   }
 

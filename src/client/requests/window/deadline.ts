@@ -171,8 +171,7 @@ export class CallDeadline implements Deadline, WaitingCall {
 
   /** Takes a place behind the calls of `line`. Returns false if the line refuses it. */
   joinLine(at: Millis): boolean {
-    const waitMsMax = this.kind === 'elastic' ? this.timeoutMs : this.timeoutMs / 2
-    this.place = this.line?.join(this.timeoutMs, waitMsMax, this.thread.pauses, at)
+    this.place = this.line?.join(this.timeoutMs, this.kind === 'elastic', this.thread.pauses, at)
     return this.place !== undefined
   }
 

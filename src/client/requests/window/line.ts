@@ -5,6 +5,7 @@
 // stands.
 
 import type { Millis } from '../../../base/units.js'
+import { timeoutMsDefault } from '../../arguments/option-checks.js'
 import { Backlog, type WaitingCall } from './backlog.js'
 import type { PauseClock } from './pause-clock.js'
 
@@ -29,18 +30,30 @@ export class Line {
     if (at > this.ownMovedAt) this.ownMovedAt = at
   }
 
-  /** Returns undefined if the call would make the line longer than ever, and wait for over `waitMsMax`. */
-  join(timeoutMs: Millis, waitMsMax: Millis, pauses: PauseClock, at: Millis): LinePlace | undefined {
+  /** Returns undefined if the call would make the line longer than ever, and wait for too long. */
+  join(timeoutMs: Millis, isElastic: boolean, pauses: PauseClock, at: Millis): LinePlace | undefined {
     this.backlog ??= new Backlog(peakMargin)
     const { backlog, served } = this
     const joinedAt = pauses.runningTime(at)
     const first = backlog.calls.first as LinePlace | undefined
     const servedSince = served - (first?.servedBefore ?? served)
-    if (first !== undefined && servedSince > 0 && backlog.isSustained && backlog.isAtPeak) {
+    if (first !== undefined && servedSince > 0 && backlog.keepsGrowingAfter(timeoutMs)) {
       const waitMs = (backlog.calls.size * (joinedAt - first.joinedAt)) / servedSince
-      if (waitMs > waitMsMax) return undefined
+      if (waitMs > (isElastic ? timeoutMs : timeoutMs / 2)) {
+        // A short timeout that the application has chosen shows no overload.
+        if (isElastic) backlog.noteRefusal(joinedAt)
+        return undefined
+      }
     }
-    const place = { timeoutMs, joinedAt, servedBefore: served, previous: undefined, next: undefined }
+    // A long line must not count as short whenever a call with a long timeout is first.
+    const shortestMs = Math.min(timeoutMs, timeoutMsDefault)
+    const place = {
+      timeoutMs: shortestMs,
+      joinedAt,
+      servedBefore: served,
+      previous: undefined,
+      next: undefined,
+    }
     backlog.add(place, pauses.tickedAt, servedSince === 0)
     return place
   }
