@@ -290,6 +290,7 @@ export class Attachment {
           // Only `end` rejects this call, and it closes `unstored` as well.
           reject: () => {},
         }),
+      envelopeOf: (request) => this.client.core.current.requests.envelopeOf(request),
       send: (request) => refusesWrite(gate, request) || this.client.deliver(request),
       reply: gate.reply,
       logError: (text) => this.settings.log('error', text),

@@ -7,6 +7,7 @@
 import { RingspunError } from '../../base/errors.js'
 import { bucketOf } from '../../base/internal-key.js'
 import { attempt } from '../../base/system/attempt.js'
+import type { RequestId } from '../../base/units.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { Buckets } from '../catalog/buckets.js'
 import type { Given } from '../catalog/given-properties.js'
@@ -33,7 +34,8 @@ interface PropertyChange {
 interface Unstored {
   /** In call order. Only the first one is ever in flight. */
   changes: PropertyChange[]
-  waiting: Envelope[]
+  /** Only the IDs, so that a request that fails meanwhile frees its value. */
+  waiting: RequestId[]
   isInFlight: boolean
   /** The result of the last attempt to store the first change. */
   failure: NotStored | undefined
@@ -49,6 +51,8 @@ export interface UnstoredPorts {
     change: PropertyChange,
     done: (failure: NotStored | undefined) => void,
   ) => void
+  /** Returns undefined if the request has ended. */
+  readonly envelopeOf: (request: RequestId) => Envelope | undefined
   readonly send: (request: Envelope) => void
   readonly reply: (response: Envelope) => void
   readonly logError: (text: string) => void
@@ -107,7 +111,7 @@ export class UnstoredBuckets implements UnstoredProperties {
     if (bucket === undefined || !this.holdsWrites(name)) return false
     // A read waits only to keep its place behind a write.
     if (message.type === 'get' && bucket.waiting.length === 0) return false
-    bucket.waiting.push(envelope)
+    bucket.waiting.push(envelope.request)
     this.storeNext(name, bucket)
     return true
   }
@@ -179,7 +183,7 @@ export class UnstoredBuckets implements UnstoredProperties {
     if (change === undefined) {
       this.unstored.delete(name)
       this.storedQuorums.delete(name)
-      for (const envelope of bucket.waiting) this.ports.send(envelope)
+      for (const envelope of this.takeWaiting(bucket)) this.ports.send(envelope)
       return
     }
     bucket.isInFlight = true
@@ -192,10 +196,14 @@ export class UnstoredBuckets implements UnstoredProperties {
     })
   }
 
+  private takeWaiting({ waiting }: Unstored): Envelope[] {
+    return waiting.splice(0).flatMap((request) => this.ports.envelopeOf(request) ?? [])
+  }
+
   private failed(name: string, bucket: Unstored, failure: NotStored): void {
     const { code, reason, details } = failure
     const [first] = bucket.changes as [PropertyChange]
-    for (const envelope of bucket.waiting.splice(0)) this.refuse(envelope, failure)
+    for (const envelope of this.takeWaiting(bucket)) this.refuse(envelope, failure)
     if (first.caller !== undefined) {
       first.caller.reject(new RingspunError(code, reason, details))
       this.revert(name, bucket, failure, bucket.changes.slice(1))

@@ -13,22 +13,35 @@ function open() {
   const asked: { readonly properties: object; readonly done: (failure?: NotStored) => void }[] = []
   const sent: string[] = []
   const replies: Envelope[] = []
+  const requests = new Map<number, Envelope>()
   const send = ({ message }: Envelope) => void sent.push(message.type)
   const unstored = new UnstoredBuckets({
     buckets,
     hasDirectory: true,
     store: (_name, { properties }, done) => void asked.push({ properties, done }),
+    envelopeOf: (id) => requests.get(id),
     send,
     reply: (response) => void replies.push(response),
     logError: () => {},
   })
   const submit = (type: 'put' | 'get', bucket = 'b') => {
-    const request = requestOf(type, bucket)
+    const request = { ...requestOf(type, bucket), request: requests.size + 1 }
+    requests.set(request.request, request)
     if (!unstored.intercept(request)) send(request)
   }
   const respond = (failure?: NotStored) => asked.shift()?.done(failure)
-  return { buckets, unstored, asked, sent, replies, submit, respond }
+  return { buckets, unstored, asked, sent, replies, requests, submit, respond }
 }
+
+test('a write that has failed while it waited is not sent', () => {
+  const { unstored, sent, requests, submit, respond } = open()
+  unstored.use('b', { ttl: 5 })
+  submit('put')
+  submit('get')
+  requests.delete(1)
+  respond()
+  expect(sent).toEqual(['get'])
+})
 
 test('a write waits for all unstored changes of its bucket, and a later read waits behind it', () => {
   const { unstored, sent, submit, respond } = open()
