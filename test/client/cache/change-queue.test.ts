@@ -79,7 +79,7 @@ test.each([
   ['fails', false],
   ['ends without its node', false],
 ])('when a change %s, the deadline of the next one moves: %s', async (how, moves) => {
-  // The previous test has kept the event loop from turning, and a deadline would excuse the rest of that pause.
+  // The previous test has blocked the event loop, and a deadline would excuse the rest of that pause.
   await sleep(1)
   const { call, next } = open()
   const [first, second] = [elastic(5_000), elastic(5_000)]

@@ -145,6 +145,13 @@ describe.concurrent('a write-through tier', () => {
     expect(await cache.get('a')).toBeUndefined()
   })
 
+  test('keeps a later set when an invalidation is repeated for another holder', async () => {
+    const { cache, calls, stored } = open()
+    vi.spyOn(cache, 'hasNewHolder').mockImplementation(() => calls.length === 1)
+    await Promise.all([cache.invalidate('team', 'gone'), cache.set('a', 2, tagged)])
+    expect([calls, stored()]).toEqual([['invalidate', 'invalidate', 'set 2'], { a: 2 }])
+  })
+
   test('keeps a later set when it repairs one that an invalidation has passed', async () => {
     const { cache, hold, stored } = open()
     const release = hold('set 1')

@@ -5,7 +5,7 @@
 // Invariant: all steps of a change share its deadline.
 
 import type { Millis } from '../../../base/units.js'
-import { type ChangeCall, noBytes } from '../../../runtime/relay/call-codec.js'
+import { type CallResult, type ChangeCall, noBytes } from '../../../runtime/relay/call-codec.js'
 import { now } from '../../../runtime/threads/clock.js'
 import { Leases } from '../../../runtime/threads/leases.js'
 import type { KeyInput } from '../../api/api.js'
@@ -15,6 +15,7 @@ import type { CacheEntry } from '../store/entry.js'
 import type { HolderCalls } from '../store/holder-calls.js'
 import type { StoredKey } from '../store/key-space.js'
 import type { CacheTables } from '../thread/tables.js'
+import { fenceMsMax, waitFor } from './change-waits.js'
 import type { EntryChanges } from './entry-changes.js'
 import { fenceLoad, revokeLoad } from './revocation.js'
 
@@ -43,13 +44,11 @@ export function setKey(
     renumbers: !keepsNumber(),
     isRare: false,
   })
-  return holder
-    .change(call, deadline)
-    .then((result) =>
-      holder.existedIn(call, result, deadline) === undefined
-        ? setHere(context, stored, entry, deadline, keepsNumber)
-        : undefined,
-    )
+  return askHolder(holder, call, deadline).then((result) =>
+    holder.existedIn(call, result, deadline) === undefined
+      ? setHere(context, stored, entry, deadline, keepsNumber)
+      : undefined,
+  )
 }
 
 /** The holder gets the deadline as it stands when the call is sent. */
@@ -77,6 +76,15 @@ function callOf(
 ): ChangeCall {
   const relayed = new RelayedDeadline(deadline)
   return { type: 'change', cache, text, entry, deadline: relayed, scopeSlots, renumbers, isRare }
+}
+
+function askHolder(holder: HolderCalls, call: ChangeCall, deadline: CallDeadline): Promise<CallResult> {
+  return waitFor(deadline, holder.change(call), 'the holder process', {
+    progress: holder.progress(),
+    replies: holder.replies,
+    extraMs: fenceMsMax,
+    onLate: holder.withdrawal(),
+  })
 }
 
 function setHere(
@@ -122,11 +130,9 @@ export function removeKey(
   const { holder } = context.entries
   if (!holder?.isUsable) return removeHere(context, stored, deadline, isRare)
   const call = callOf(context, holder, stored, noBytes, deadline, { renumbers: false, isRare })
-  return holder
-    .change(call, deadline)
-    .then(
-      (result) => holder.existedIn(call, result, deadline) ?? removeHere(context, stored, deadline, isRare),
-    )
+  return askHolder(holder, call, deadline).then(
+    (result) => holder.existedIn(call, result, deadline) ?? removeHere(context, stored, deadline, isRare),
+  )
 }
 
 function removeHere(

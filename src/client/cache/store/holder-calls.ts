@@ -12,7 +12,6 @@ import type { Lease } from '../../../runtime/threads/leases.js'
 import { errorOfFailure } from '../../attach/failures.js'
 import type { Failure } from '../../attach/handle.js'
 import type { CallDeadline } from '../../requests/window/deadline.js'
-import { fenceMsMax, waitFor } from '../changes/change-waits.js'
 import { holder } from '../thread/circuit-breaker.js'
 import type { CacheTables } from '../thread/tables.js'
 import { CacheEntry, missingEntry } from './entry.js'
@@ -42,7 +41,7 @@ export class HolderCalls {
   }
 
   /** Returns a number that changes whenever the holder responds. */
-  private readonly replies = (): number => this.calls.replies
+  readonly replies = (): number => this.calls.replies
 
   /** Resolves to `missingEntry` if the key has no entry, and to undefined if the nodes must be asked. */
   read(text: string, isOutcome: boolean, terms: LeaseTerms | undefined): Promise<CacheEntry | undefined> {
@@ -109,16 +108,20 @@ export class HolderCalls {
     })
   }
 
-  /** Sends a set or delete, and fails at its deadline. Pass the result to `existedIn`. */
-  change(call: ChangeCall, deadline: CallDeadline): Promise<CallResult> {
-    const { calls, replies } = this
+  /** Sends a set or delete. Pass the result to `existedIn`. */
+  change(call: ChangeCall): Promise<CallResult> {
     this.path.warnIfTooLarge(call.entry.length)
-    return waitFor(deadline, calls.send(call), 'the holder process', {
-      progress: calls.progress(),
-      replies,
-      extraMs: fenceMsMax,
-      onLate: calls.withdrawal(),
-    })
+    return this.calls.send(call)
+  }
+
+  /** Follows the change that has just been made, until it is sent. */
+  progress(): () => boolean {
+    return this.calls.progress()
+  }
+
+  /** Returns a function that frees the change that has just been made, for a call that fails without it. */
+  withdrawal(): () => void {
+    return this.calls.withdrawal()
   }
 
   /**

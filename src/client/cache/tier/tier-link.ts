@@ -6,17 +6,17 @@
 
 import { RingspunError } from '../../../base/errors.js'
 import { getOrInsert } from '../../../base/maps.js'
+import { withinOn } from '../../../base/retry.js'
 import type { Millis } from '../../../base/units.js'
 import type { How } from '../../../runtime/shared/invalidations.js'
-import { cacheWall } from '../../../runtime/threads/clock.js'
+import { backgroundClock, cacheWall } from '../../../runtime/threads/clock.js'
 import type { Lease } from '../../../runtime/threads/leases.js'
-import { within } from '../../../runtime/threads/within.js'
 import { tierFailed } from '../../cluster/diagnostics.js'
 import type { KeepOptions, Tier, TierEntry } from '../api/api.js'
 import { checkTags } from '../api/options.js'
 import type { Head } from '../store/entry.js'
 import { plainTag } from '../store/key-space.js'
-import { type TierWrite, type TierWriter, voidTag } from './tier-writer.js'
+import { type InvalidationPlace, type TierWrite, type TierWriter, voidTag } from './tier-writer.js'
 
 /** The longest time that a load waits for its write to the tier. */
 const writeMsMax: Millis = 1_000
@@ -179,7 +179,9 @@ export class TierLink<T> {
     const written = this.writer
       .writeLoaded(key, write)
       .catch((error: unknown) => tierFailed(this.cache, 'set', error))
-    const isDone = await within(
+    // No call waits this long for a load's write, so the timer must not keep a closed process alive.
+    const isDone = await withinOn(
+      backgroundClock,
       written.then(() => true),
       { ms: writeMsMax },
     )
@@ -193,13 +195,18 @@ export class TierLink<T> {
 
   /**
    * Invalidates the entries with these tags, or all entries if `tags` is undefined. `onEnded` runs before any
-   * later `set` continues, even after a failure.
+   * later `set` continues, even after a failure. If it returns true, such sets also wait for a repetition.
    */
-  async invalidate(tags: readonly string[] | undefined, how: How, onEnded: () => void): Promise<void> {
+  async invalidate(
+    tags: readonly string[] | undefined,
+    how: How,
+    place: InvalidationPlace<T>,
+    onEnded: () => boolean,
+  ): Promise<void> {
     if (this.tier.invalidate === undefined) {
       const reason = `the tier of the cache ${this.cache} has no invalidate method, so it would keep returning old values`
       throw new RingspunError('option-invalid', reason, { option: 'tier' })
     }
-    await this.writer.invalidate(tags, how, onEnded)
+    await this.writer.invalidate(tags, how, place, onEnded)
   }
 }

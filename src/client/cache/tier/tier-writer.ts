@@ -15,7 +15,7 @@ import type { ChangeQueue } from '../changes/change-queue.js'
 import type { TierCall } from './tier-call.js'
 import { TierOrder } from './tier-order.js'
 
-/** The only tag of a value that a repair has written. Such a value is a miss, even before its invalidation. */
+/** The only tag of a value that a repair has written. That value is a miss, even before its invalidation. */
 export const voidTag = '@ringspun:void'
 
 export interface TierWrite<T> extends TierSetOptions {
@@ -23,6 +23,11 @@ export interface TierWrite<T> extends TierSetOptions {
 }
 
 export type Call<T> = TierCall<TierWrite<T>>
+
+/** An invalidation keeps its place when it is repeated for another holder. Withdraw `call` at the end. */
+export interface InvalidationPlace<T> {
+  call?: Call<T>
+}
 
 /** Whether a value is sent as it is, or so that nobody reads it. */
 type Request = 'write' | 'void'
@@ -96,8 +101,14 @@ export class TierWriter<T> {
     return this.remove(this.order.enter(key, undefined), key)
   }
 
-  async invalidate(tags: readonly string[] | undefined, how: How, onEnded: () => void): Promise<void> {
-    const call = this.order.enter(undefined, tags)
+  async invalidate(
+    tags: readonly string[] | undefined,
+    how: How,
+    place: InvalidationPlace<T>,
+    onEnded: () => boolean,
+  ): Promise<void> {
+    const call = place.call?.isUnsent ? place.call : this.order.enter(undefined, tags, place.call?.number)
+    place.call = call
     call.how = how
     const discarded: (() => void)[] = []
     for (const key of this.behind.size === 0 ? [] : this.order.keysCoveredBy(call)) {
@@ -114,7 +125,7 @@ export class TierWriter<T> {
     } finally {
       this.order.noteResponse(call)
       for (const forget of discarded) forget()
-      onEnded()
+      if (onEnded()) place.call = this.order.enter(undefined, tags, call.number)
       this.order.end(call)
     }
   }
