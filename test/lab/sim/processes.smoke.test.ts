@@ -37,6 +37,14 @@ const pinned = [
   3_084_803,
   // A socket client kept the values of failed changes that it had sent to a hung holder.
   1_000_201,
+  // The first put of a key reported `existed`, because a read had repaired a replica first.
+  5_000_040,
+  // A load's write to a slow tier kept a closed process alive.
+  5_000_102,
+  // Failed writes kept their values while a hung holder had yet to record their bucket.
+  5_000_302,
+  // Calls with a long timeout let the line of an overloaded key keep growing.
+  5_000_670,
   // Updates that wrote nothing prolonged the timeout of calls for other keys.
   111_677,
   // Beside hung nodes, a change outlasted its deadline in its key's queue.
