@@ -98,7 +98,7 @@ export class Changes {
   private failuresOf({ profile, callMsMax }: SimulatedTier): string[] {
     const { timeout = Number.POSITIVE_INFINITY } = this.recorder.context.plan.options
     const mayOutlastDeadline = profile.fault === 'silent' || 3 * callMsMax > timeout
-    return [...(profile.fault ? [tierFailure] : []), ...(mayOutlastDeadline ? ['deadline'] : [])]
+    return [...(profile.fault ? [tierFailure] : []), ...(mayOutlastDeadline ? ['deadline', 'expired'] : [])]
   }
 
   /** The other host changes the tier. The call lasts until every process must have heard of that. */
