@@ -75,11 +75,12 @@ function lastMove(call: Call, successes: readonly Call[]): Millis {
 }
 
 /**
- * A call with a bound of its own, such as a cache's read, holds up no other. An update that writes nothing
- * may need no node, and then holds up only its key.
+ * A call with a bound instead of a timeout, such as a cache's read, holds up no other. An update that writes
+ * nothing may need no node, and then holds up only its key.
  */
 function mayShareQueue(call: Call, other: Call): boolean {
-  if (other.space !== call.space || other.boundMs !== undefined) return false
+  if (other.space !== call.space || (other.boundMs !== undefined && other.timeoutMs === undefined))
+    return false
   return other.name !== 'readByUpdate' || isAheadInKey(call, other)
 }
 
