@@ -44,9 +44,12 @@ export function checkShedding({ history, space, fail }: Omit<WorkloadContext, 'p
     if (!key.startsWith(steadyPrefix)) continue
     for (const call of calls) {
       const { startedAt, endedAt, boundMs, timeoutMs, extraMs = 0 } = call
-      const dueAt = startedAt + waitMsMax + extraMs
+      // Even combined changes wait for several calls of a slow tier, and for the loads between them.
+      const tierMs = Math.min(history.tierMs(call, startedAt), defaultTimeoutMs)
+      const dueAt = startedAt + waitMsMax + extraMs + tierMs
       if ((boundMs ?? timeoutMs) !== undefined || endedAt <= dueAt) continue
-      const isCalm = history.during(startedAt, dueAt).every(({ kind }) => kind === 'overload')
+      // The backlog of a recent fault is no growth.
+      const isCalm = history.during(startedAt - waitMsMax, dueAt).every(({ kind }) => kind === 'overload')
       if (isCalm && keepsGrowing(calls, startedAt, dueAt)) fail('a growing queue is not shed', call)
     }
   }
