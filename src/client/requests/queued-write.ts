@@ -28,6 +28,8 @@ export abstract class QueuedWrite<R> implements Waiter {
   readonly hash: number
   readonly signal: AbortSignal | undefined
   readonly deadline: CallDeadline
+  previous: Waiter | undefined
+  next: Waiter | undefined
   isReady = false
   isSettled = false
   batch: Line | undefined
@@ -227,6 +229,7 @@ export abstract class QueuedWrite<R> implements Waiter {
   private end(isSuccess = false): boolean {
     if (this.isSettled) return false
     this.isSettled = true
+    this.queue?.remove(this)
     if (!this.isHandedOver) this.deadline.end(isSuccess)
     clearTimeout(this.timer)
     this.unsubscribe?.()

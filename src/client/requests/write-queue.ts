@@ -5,6 +5,7 @@
 // gateways therefore cannot reorder its writes, whatever route each of them takes. Nor can a clear: no write
 // goes to an earlier generation of the bucket than a write ahead of it has used.
 
+import { Chain, type Link } from '../../base/chain.js'
 import { withoutGeneration } from '../../base/internal-key.js'
 import { NumberMap } from '../../base/number-map.js'
 import type { Key, Millis } from '../../base/units.js'
@@ -12,7 +13,7 @@ import type { CallDeadline } from './window/deadline.js'
 import { Line } from './window/line.js'
 
 /** The part of a queued write that its queue uses (queued-write.ts). */
-export interface Waiter {
+export interface Waiter extends Link<Waiter> {
   /** False while the write only reserves its place. The writes behind it wait. */
   readonly isReady: boolean
   /** The batch that has reserved the place. */
@@ -24,8 +25,6 @@ export interface Waiter {
   reject(error: unknown): void
 }
 
-/** A queue drops its consumed prefix once that is this long and at least half of the array. */
-const compactAt = 1024
 const settled = Promise.resolve()
 
 export class KeyQueue extends Line {
@@ -33,10 +32,7 @@ export class KeyQueue extends Line {
   next: KeyQueue | undefined
   /** Set while the function of an update is running, because it may be the caller of the new write. */
   onAdded: ((write: Waiter) => void) | undefined
-  private waiting: Waiter[] | undefined
-  private head = 0
-  /** The writes that were put back, in reverse order. They go before those in `waiting`. */
-  private returned: Waiter[] | undefined
+  private readonly waiting = new Chain<Waiter>()
   private isBusy = false
 
   /** A queue without an owner serves a single write that needs no order. */
@@ -70,40 +66,30 @@ export class KeyQueue extends Line {
 
   add(write: Waiter): void {
     this.onAdded?.(write)
-    if (this.waiting === undefined) this.waiting = [write]
-    else this.waiting.push(write)
+    this.waiting.push(write)
+  }
+
+  /** Removes a write that has settled, so that it does not keep its value while earlier ones run. */
+  remove(write: Waiter): void {
+    if (this.waiting.has(write)) this.waiting.remove(write)
   }
 
   /** The first write that is still waiting. */
   peek(): Waiter | undefined {
-    const { waiting, returned } = this
-    while (returned?.at(-1)?.isSettled === true) returned.pop()
-    if (returned !== undefined && returned.length > 0) return returned.at(-1)
-    if (waiting === undefined) return undefined
-    while (waiting[this.head]?.isSettled === true) this.head++
-    if (this.head === waiting.length || (this.head >= compactAt && 2 * this.head >= waiting.length)) {
-      waiting.splice(0, this.head)
-      this.head = 0
-    }
-    return waiting[this.head]
-  }
-
-  private removeFirst(): void {
-    if (this.returned?.pop() === undefined) this.head++
+    return this.waiting.first
   }
 
   /** Moves waiting writes to `group` for as long as they are ready and `accepts` them. */
   takeWhile<W extends Waiter>(group: W[], accepts: (write: Waiter) => boolean): void {
     for (let write = this.peek(); write?.isReady === true && accepts(write); write = this.peek()) {
-      this.removeFirst()
+      this.waiting.remove(write)
       group.push(write as W)
     }
   }
 
   /** Returns writes that were taken, and had no effect, to the head of the queue. */
   putBack(writes: readonly Waiter[]): void {
-    this.returned ??= []
-    for (const write of writes.toReversed()) this.returned.push(write)
+    for (const write of writes.toReversed()) if (!write.isSettled) this.waiting.unshift(write)
   }
 
   /** Lets the next write start, in a microtask because the dispatcher is running when a response arrives. */
@@ -126,7 +112,7 @@ export class KeyQueue extends Line {
     this.isBusy = first?.isReady === true
     if (first === undefined) this.owner?.remove(this)
     else if (this.isBusy) {
-      this.removeFirst()
+      this.waiting.remove(first)
       first.start(this)
     }
   }

@@ -136,17 +136,18 @@ test('one attempt to send a merged write fails all of its late calls', async () 
   expect([await sendForAll(calls, {}), checked.size]).toEqual([undefined, 100])
 })
 
-test("writes that are put back keep their order, and the key's queue is not copied", () => {
+test('writes that are put back keep their order, and a settled one leaves at once', () => {
   const queue = new KeyQueue(undefined, 'b\0k', 1)
   const writes = Array.from({ length: 10 }, (_, id) => ({ id, isReady: true, isSettled: false }))
   for (const write of writes) queue.add(write)
-  const { waiting } = queue
   const take = (count: number, group = []) => {
     queue.takeWhile(group, () => group.length < count)
     return group
   }
   for (const count of [5, 2, 7]) queue.putBack(take(count))
-  expect(queue.waiting).toBe(waiting)
   writes[1].isSettled = true
+  queue.remove(writes[1])
+  queue.putBack([writes[1]])
+  expect(queue.waiting.size).toBe(9)
   expect(take(10).map(({ id }) => id)).toEqual([0, 2, 3, 4, 5, 6, 7, 8, 9])
 })
