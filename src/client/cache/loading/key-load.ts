@@ -464,6 +464,8 @@ export class KeyLoad<T> implements LoadInFlight, SuspendedLoad<T>, AwaitedLoad {
       const known = await tier?.read(text, load.signal, claim.lease, startNumber).found
       const usable =
         tier && known && (await usableTierValue(tier, known, options, history.tierNewerThan, load.signal))
+      // All calls may have been aborted while the tier was read.
+      this.throwIfCancelled()
       if (usable === undefined) return fromLoader(load)
       run.kept = usable.kept ?? {}
       run.isFromTier = usable.kept !== undefined
