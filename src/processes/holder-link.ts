@@ -68,7 +68,7 @@ export class HolderLink implements HandleOwner {
   private attachment: Attachment | undefined
   /** Set while there is no holder. Resolves when this thread has reattached. */
   private attaching: Promise<void> | undefined
-  private isClosed = false
+  private readonly closed = new AbortController()
   private hasFailedToHold = false
   private mark: ClientMark | undefined
   /** The ID of the last holder process that this thread has seen shut down gracefully. */
@@ -97,6 +97,10 @@ export class HolderLink implements HandleOwner {
     const warning = relay?.isPortable === false && memory === undefined ? missingMemoryWarning() : undefined
     if (warning !== undefined) settings.log('warn', warning)
     return this.addHandle(this.opening)
+  }
+
+  private get isClosed(): boolean {
+    return this.closed.signal.aborted
   }
 
   /** True while another handle can be added: the link is open, and has a holder. */
@@ -140,6 +144,7 @@ export class HolderLink implements HandleOwner {
     return {
       ...this.opening,
       dir: this.opening.given.dir,
+      signal: this.closed.signal,
       mayHold: this.opening.mayHold && !this.hasFailedToHold,
       holderOptions: () => ({ ...this.holderOptions(), command: this.opening.command }),
     }
@@ -287,7 +292,8 @@ export class HolderLink implements HandleOwner {
   /** Tries to attach until it succeeds. Resolves to undefined if the link is closed first. */
   private async attachWithRetries(last: Attachment): Promise<Attachment | undefined> {
     let lastLogged = ''
-    const failed = (error: Error): never => {
+    const failed = (error: Error): undefined => {
+      if (this.isClosed) return undefined
       const { given, folder, settings } = this.opening
       const isGone = !existsSync(folder)
       const what = isGone ? 'the directory was deleted or renamed' : 'requests are waiting'
@@ -322,7 +328,7 @@ export class HolderLink implements HandleOwner {
       closeMsMax,
     )
     await (this.attachment ?? last).depart()
-    this.isClosed = true
+    this.closed.abort()
     this.mark?.remove()
     const attachment = this.attachment ?? last
     if (this.attaching === undefined) await attachment.close(until - now())

@@ -87,6 +87,8 @@ export interface HolderTarget extends Sharing {
   readonly mayHold: boolean
   /** Returns the options to use if this process spawns the holder. */
   readonly holderOptions: () => HolderOptions
+  /** Ends the wait for a holder that another process is spawning. */
+  readonly signal?: AbortSignal
 }
 
 export async function attachToHolder(target: HolderTarget, options: AttachmentOptions): Promise<Attachment> {
@@ -107,7 +109,7 @@ export async function attachToHolder(target: HolderTarget, options: AttachmentOp
 }
 
 async function reachHolder(target: HolderTarget): Promise<SocketPort> {
-  const { dir, folder, lingerMs, memory, http, mayHold, holderOptions } = target
+  const { dir, folder, lingerMs, memory, http, mayHold, holderOptions, signal } = target
   const more = { ...(memory !== undefined && { memory }), ...(http !== undefined && { http }) }
   const own = { deployment: deploymentId(), installedAt, isWorker: ownThreadId !== 0 }
   const wants = { wants: 'attach', lingerMs, mayHold, ...own, ...more } as const
@@ -125,8 +127,11 @@ async function reachHolder(target: HolderTarget): Promise<SocketPort> {
     return undefined
   }
   for (let tries = 1; ; tries++) {
+    // A holder that this process has spawned expects it to attach.
+    if (!hasSpawned) signal?.throwIfAborted()
     const isAbandoned = tries % abandonedAfterTries === 0 && isDataDirectoryFree(dir)
-    const port = (await find()) ?? (await (isAbandoned ? spawn() : withSpawnLock(folder, tries, spawn)))
+    const port =
+      (await find()) ?? (await (isAbandoned ? spawn() : withSpawnLock(folder, tries, spawn, signal)))
     if (port !== undefined) return port
   }
 }
@@ -136,17 +141,18 @@ async function reachHolder(target: HolderTarget): Promise<SocketPort> {
  * other releases from being faster. It does nothing if `inviter` has been replaced in the meantime.
  */
 export async function replaceHolder(
-  { dir, folder, holderOptions }: HolderTarget,
+  { dir, folder, holderOptions, signal }: HolderTarget,
   inviter: number,
 ): Promise<void> {
   // A release whose files or Node.js are gone leaves the running holder alone.
   findProgram(holderProgram)
   accessSync(process.execPath)
-  await awaitSpawnLock(folder, async () => {
+  const spawn = async () => {
     if (holderPid(folder) !== inviter) return
     const opening = spawnHolder(folder, dir, { ...holderOptions(), predecessor: inviter })
     if (!(await unlessHolderHangs(folder, opening, inviter).catch(unlessLocked))) throw holderFailed(folder)
-  })
+  }
+  await awaitSpawnLock(folder, spawn, signal)
 }
 
 /** Shuts down the holder with this process ID, and waits until the directory is free. */
@@ -165,9 +171,10 @@ async function endHolder(dir: string, folder: string): Promise<void> {
   await findHolder(dir, folder, { wants: 'end' })
 }
 
-async function awaitSpawnLock<R>(folder: string, run: () => Promise<R>): Promise<R> {
+async function awaitSpawnLock<R>(folder: string, run: () => Promise<R>, signal?: AbortSignal): Promise<R> {
   for (let tries = 1; ; tries++) {
-    const done = await withSpawnLock(folder, tries, async () => ({ result: await run() }))
+    signal?.throwIfAborted()
+    const done = await withSpawnLock(folder, tries, async () => ({ result: await run() }), signal)
     if (done !== undefined) return done.result
   }
 }
@@ -189,10 +196,11 @@ async function withSpawnLock<R>(
   folder: string,
   tries: number,
   run: () => Promise<R>,
+  signal?: AbortSignal,
 ): Promise<R | undefined> {
   const lock = lockFile(join(folder, spawnLockFile))
   if (lock === undefined) {
-    await sleep(threadClock, startupPollMs)
+    await sleep(threadClock, startupPollMs, signal)
     if (tries % startupTriesMax > 0) return undefined
     const socket = await connectToHolder(folder)
     if (socket === undefined) throw startupHung(folder)

@@ -45,6 +45,10 @@ const pinned = [
   5_000_302,
   // Calls with a long timeout let the line of an overloaded key keep growing.
   5_000_670,
+  // A process that had closed during a handover kept waiting for the next holder.
+  5_001_680,
+  // A loader ran although its only call had been aborted while the tier was read.
+  5_001_365,
   // Updates that wrote nothing prolonged the timeout of calls for other keys.
   111_677,
   // Beside hung nodes, a change outlasted its deadline in its key's queue.
