@@ -23,12 +23,13 @@ test.each([
   ["another gateway's version", 2, false, true],
 ])('a put that finds %s', (_name, actor, hadValue, existed) => {
   const local = versionBy(actor)
+  const bytes = encodeObject(local, hash)
   const replaced = new ReplacedValues()
   replaced.note(hash, stamp, hadValue)
   const responses = []
   const objects = {
     ...{ objectBytesMax: 1_000, mergedBytesMax: 1_000, put() {}, persist() {} },
-    ...{ locate: () => encodeObject(local, hash), get: () => local },
+    ...{ locate: () => ({ bytes, start: 0, end: bytes.length }), get: () => local },
   }
   const sendDurable = (_level, _to, response) => responses.push(response)
   const turn = { now: 0, wall, rarely: () => false, objects, replaced, sendDurable }
