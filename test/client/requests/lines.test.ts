@@ -58,15 +58,6 @@ describe('a line', () => {
     expect(ended.longestMs).toBeLessThan(8_000)
   })
 
-  test('notices an overload that starts before a burst has quite drained', () => {
-    const { join, run, ended, waiting } = startLine()
-    for (let count = 0; count < 200; count++) join()
-    run(950, 0, 10)
-    run(900, 0, 10)
-    run(20_000, 250, 400)
-    expect([ended.refused > 0, waiting.length < 50]).toEqual([true, true])
-  })
-
   test('serves a burst whole, also beside steady calls', () => {
     const { join, run, ended } = startLine()
     for (let count = 0; count < 200; count++) join()

@@ -43,12 +43,6 @@ export class Backlog {
     return this.grownMs > ms && this.belowPeak <= 0
   }
 
-  /** Starts over if the queue is well below a peak from before this tick, so that it cannot hide growth. */
-  forgetPeakBefore(tick: Millis): void {
-    if (this.peakTick >= tick || this.isOverloaded || this.belowPeak <= 1 + Math.sqrt(this.calls.size)) return
-    this.belowPeak = this.grownMs = 0
-  }
-
   /**
    * `tickedAt` is the real time of the last tick, so the calls of one long loop all arrive together. A call
    * that `isExcused` makes no peak.

@@ -37,7 +37,6 @@ export class Line {
     const joinedAt = pauses.runningTime(at)
     const first = backlog.calls.first as LinePlace | undefined
     const servedSince = served - (first?.servedBefore ?? served)
-    backlog.forgetPeakBefore(pauses.tickedAt - Math.max(timeoutMs, timeoutMsDefault))
     if (first !== undefined && servedSince > 0 && backlog.keepsGrowingAfter(timeoutMs)) {
       const waitMs = (backlog.calls.size * (joinedAt - first.joinedAt)) / servedSince
       if (waitMs > (isElastic ? timeoutMs : timeoutMs / 2)) {
