@@ -225,7 +225,7 @@ function checkSingleFlight(
   calls: readonly Call[],
   hasRoom: boolean,
   { history, fail }: WorkloadContext,
-  { loads, bytes }: CacheFacts,
+  { loads, bytes, tier }: CacheFacts,
 ): void {
   const writes = calls.filter(isChange)
   const all = calls.filter((call) => loads.has(call) && loads.get(call)?.caller.name !== 'bypass')
@@ -241,7 +241,9 @@ function checkSingleFlight(
     if (load === undefined || second === undefined || load.isAborted) continue
     const { caller } = loads.get(second) ?? load
     const overlaps = load.returnedAt > second.startedAt
-    const hasWaited = caller.startedAt < load.returnedAt - joiningMsMax && caller.end > second.start
+    // A memoized call first loads its token, also through the tier.
+    const joiningMs = joiningMsMax + (caller.name === 'cached' ? tierMsOfLoad(tier) : 0)
+    const hasWaited = caller.startedAt < load.returnedAt - joiningMs && caller.end > second.start
     // A value that fits may be evicted before the waiting call has read it.
     const isShared = hasRoom || bytes.get(first.writes ?? nothing) === oversizedBytes
     if (!overlaps && !(hasWaited && isShared && caller.name !== 'reload')) continue
