@@ -18,6 +18,8 @@ test('a value that is decoded while a clear publishes its generation does not ou
   const { begin } = BucketGenerations.prototype
   vi.spyOn(BucketGenerations.prototype, 'begin').mockImplementationOnce(async function (bucket) {
     await cache.set('home', 'during')
+    // A listing drains the front. A later drain could see the new generation, and drop the value.
+    await cache.context.entries.valuePath.bucket.count()
     return begin.call(this, bucket)
   })
   const seen = []
