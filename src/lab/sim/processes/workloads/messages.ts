@@ -59,9 +59,12 @@ export class MessageWorkload implements Workload {
 
   check(): void {
     const { history, fail } = this.context
-    const isSteady = ({ startedAt, endedAt, outcome }: Call) =>
+    // A message for a paused process is on its way until that process runs again.
+    const isSteady = ({ startedAt, endedAt, outcome }: Call, pausedMs: Millis = 0) =>
       outcome === 'ok' &&
-      history.during(startedAt, endedAt + deliveryMs).every(({ kind }) => /-client$|^overload$/.test(kind))
+      history
+        .during(startedAt, endedAt + pausedMs + deliveryMs)
+        .every(({ kind }) => /-client$|^overload$/.test(kind))
     for (const { subscription, received } of this.subscribers) {
       const { leftAt, thread } = subscription.client
       const arrived = new Set<Call>()
@@ -81,7 +84,12 @@ export class MessageWorkload implements Workload {
       // A process that leaves has not read the messages that arrived while it was paused.
       const readUntil = leftAt - thread.pausedMs - deliveryMs
       for (const call of this.published.values())
-        if (subscription.end < call.start && call.endedAt < readUntil && !arrived.has(call) && isSteady(call))
+        if (
+          subscription.end < call.start &&
+          call.endedAt < readUntil &&
+          !arrived.has(call) &&
+          isSteady(call, thread.pausedMs)
+        )
           fail('a message is lost', call, `it does not reach ${thread.name}`)
     }
   }
