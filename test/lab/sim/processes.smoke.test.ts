@@ -49,6 +49,8 @@ const pinned = [
   5_001_680,
   // A loader ran although its only call had been aborted while the tier was read.
   5_001_365,
+  // A socket client's get that had missed the tier waited for a hung holder.
+  909_657_078,
   // Updates that wrote nothing prolonged the timeout of calls for other keys.
   111_677,
   // Beside hung nodes, a change outlasted its deadline in its key's queue.

@@ -48,7 +48,7 @@ export async function getFromTier<T>(
     const found = await readTier(context, tier, key.text, lease)
     if (found === undefined) {
       if (contestedMisses.size >= contestedMissesMax) contestedMisses.clear()
-      if (lease?.isOwn && (await tables.leases.isAwaited(lease))) contestedMisses.add(key.text)
+      if (lease?.isOwn && (await tables.isAwaited(lease))) contestedMisses.add(key.text)
       return undefined
     }
     // A `set` may have ended between the miss and the lease, and the tier need not have its value yet.

@@ -101,6 +101,13 @@ export class CacheTables {
     })
   }
 
+  /** Whether another thread waits for the lease. Resolves to undefined if the holder does not respond. */
+  isAwaited(lease: Lease): boolean | Promise<boolean | undefined> {
+    const { leases } = this
+    if (leases instanceof Leases) return leases.isAwaited(lease)
+    return this.breaker.guard(holder, async () => leases.isAwaited(lease))
+  }
+
   /** Makes changes of the key wait for the load's write. Check `mayStore` immediately before that write. */
   beginStoring(lease: Lease, msMax: Millis, stallMs: Millis): boolean | Promise<boolean> {
     return !this.breaker.isOpen(holder) && this.leases.beginStoring(lease, msMax, stallMs)
