@@ -21,7 +21,7 @@ export function fetchPage(state: VnodeState, envelope: Envelope, message: FetchP
   const n = replicaCountOfPage(message, turn)
   const successor = successorFor(state, n)
   if (successor !== undefined && !isFromSuccessor(successor, envelope))
-    return relay(state, envelope, successor, turn)
+    return void relay(state, envelope, successor, turn)
   const complete = state.complete && servesReads(state, n)
   if (message.form === 'sum') {
     const sum = turn.partitions.sum(state.self.partition, message.prefix, message.n, message.asOf)

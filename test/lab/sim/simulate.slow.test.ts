@@ -133,6 +133,7 @@ describe('a run', () => {
 
   it.each([
     [992_434_058, 'the only copy of a write is on a full disk after a power failure'],
+    [6_000_659, 'the source of a transfer refuses its copy of a write whose fallback is the receiver'],
     [27_120_056, 'a put from before a clear is coordinated after a put of the new generation'],
   ])('finds no violation for seed %i, in which %s', (seed) => {
     expect(runPlan(planOf(seed)).violations).toEqual([])

@@ -8,7 +8,7 @@
 // Invariant: when `taken-over` is sent, the receiver has every write that this node has acknowledged for the
 // position.
 
-import type { Millis, NodeId } from '../../../base/units.js'
+import type { Millis, NodeId, RequestId } from '../../../base/units.js'
 import { type Address, vnodeAddress } from '../../../core/protocol/address.js'
 import type { Envelope, Message, VnodeMessage } from '../../../core/protocol/envelope.js'
 import type { ForwardWrites } from '../../../core/protocol/handoff.js'
@@ -159,14 +159,14 @@ export function isFromSuccessor(successor: NodeId, { from }: Envelope): boolean 
 }
 
 /** Relays the request to the successor. `relayResponse` passes the response back. */
-export function relay(state: VnodeState, envelope: Envelope, successor: NodeId, turn: VnodeTurn): void {
+export function relay(state: VnodeState, envelope: Envelope, successor: NodeId, turn: VnodeTurn): RequestId {
   const until = envelope.deadline === 0 ? turn.now + confirmMs : envelope.deadline
   const request = addPending(state, { type: 'relayed', envelope, until })
   const message = envelope.message as VnodeMessage
   turn.send(vnodeAddress(successor, state.self.partition), message, request, until)
-  if (state.sweepsRelayed) return
+  if (!state.sweepsRelayed) turn.after(relaySweepMs, state.self, { type: 'relay-sweep-due' })
   state.sweepsRelayed = true
-  turn.after(relaySweepMs, state.self, { type: 'relay-sweep-due' })
+  return request
 }
 
 /** Passes the response back to the original requester unchanged. */
