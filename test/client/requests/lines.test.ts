@@ -65,6 +65,21 @@ describe('a line', () => {
     expect([ended.refused, ended.expired]).toEqual([0, 0])
   })
 
+  test('serves a burst whole after smaller ones, while workers keep it from becoming short', () => {
+    const { join, pass, state, ended, waiting } = startLine()
+    const workers = new Set(Array.from({ length: 16 }, () => join()))
+    for (const size of [0, 10, 20, 30, 200]) {
+      for (let count = 0; count < size; count++) join()
+      pass(6_000, () => {
+        if (state.now % 50 !== 0) return
+        const served = waiting.shift()
+        served.end(true)
+        if (workers.delete(served)) workers.add(join())
+      })
+    }
+    expect(ended.refused).toBe(0)
+  })
+
   test('refuses no worker that returns, after a growing number of them has made it long', () => {
     const { join, run, ended } = startLine()
     for (let workers = 0; workers < 16; workers++) {

@@ -16,6 +16,11 @@ export interface LinePlace extends WaitingCall {
 
 /** A line may grow by less than one call a second, so a wide margin would hide its growth for too long. */
 const peakMargin = 0.25
+/**
+ * When steady growth has made a line too long, its oldest call has waited for at least this share of the
+ * timeout, whatever the rate. A burst makes a line long before any call has waited.
+ */
+const waitedShare = 1 / 3
 
 export class Line {
   private ownMovedAt: Millis = 0
@@ -38,8 +43,9 @@ export class Line {
     const first = backlog.calls.first as LinePlace | undefined
     const servedSince = served - (first?.servedBefore ?? served)
     if (first !== undefined && servedSince > 0 && backlog.keepsGrowingAfter(timeoutMs)) {
-      const waitMs = (backlog.calls.size * (joinedAt - first.joinedAt)) / servedSince
-      if (waitMs > (isElastic ? timeoutMs : timeoutMs / 2)) {
+      const waitedMs = joinedAt - first.joinedAt
+      const waitMs = (backlog.calls.size * waitedMs) / servedSince
+      if (waitedMs > timeoutMs * waitedShare && waitMs > (isElastic ? timeoutMs : timeoutMs / 2)) {
         // A short timeout that the application has chosen shows no overload.
         if (isElastic) backlog.noteRefusal(joinedAt)
         return undefined
