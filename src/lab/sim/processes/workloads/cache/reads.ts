@@ -91,7 +91,8 @@ export class Reads {
     recorder.facts.loads.set(call, load)
     if (ms > 0) await client.thread.sleep(ms)
     load.returnedAt = client.thread.system.now
-    load.isAborted = plan.isWide && argument?.signal.aborted === true
+    // A memoized function receives no signal.
+    load.isAborted = plan.isWide && (argument?.signal.aborted ?? caller.error?.code === 'loader-timeout')
     if (fails) throw new Error(loaderFailure)
     return value
   }
@@ -184,8 +185,12 @@ export class Reads {
         const caller = calls[names.indexOf(name)] as Call
         return this.load({ ...step, key: caller.key }, caller, argument)
       }
-      const load = (missing: readonly string[], argument: LoadMany) =>
-        Promise.all(missing.map((name) => loadOne(name, argument)))
+      // The loader counts as running for each key, so it must not fail before all of them have ended.
+      const load = async (missing: readonly string[], argument: LoadMany) => {
+        const loads = missing.map((name) => loadOne(name, argument))
+        await Promise.allSettled(loads)
+        return Promise.all(loads)
+      }
       return cache.getOrSetMany(names, load, this.recorder.tagsOf(step.key))
     })
   }
