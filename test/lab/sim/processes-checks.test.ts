@@ -104,6 +104,16 @@ describe('a call', () => {
     expect(isLate(undefined, tier(['k'], 1_000, 4_000))).toBe(true)
   })
 
+  it("may also wait for the tier's calls of other keys, but only during an invalidation of its thread", () => {
+    const other = { client: ann, space: 'cache', keys: ['other'], from: 1_000, until: 4_000 }
+    const isLate = (client, until) => {
+      const clear = set(client, 0, 900, until, { name: 'clear', key: '*', excludesTier: 'cache' })
+      const late = set(ann, 1, 1_000, 5_000, { excludesTier: 'key' })
+      return broken([{ ...clear, boundMs: 5_000 }, late], [], { timeout: 1_000 }, [other]).length > 0
+    }
+    expect([isLate(ann, 4_000), isLate(ann, 1_500), isLate(bob, 4_000)]).toEqual([false, true, true])
+  })
+
   it('must use the whole timeout that it passes, and no more', () => {
     const failsAt = (end) => [set(ann, 1, 0, end, { ...failure('deadline'), timeoutMs: 20_000 })]
     const faults = [fault('pause-nodes', 0, 30_000)]

@@ -149,18 +149,33 @@ export class History {
   }
 
   /** Returns the time that a call's bound leaves out for its tier, counted from `from`. */
-  tierMs({ client, space, key, excludesTier, endedAt }: Call, from: Millis): Millis {
-    if (excludesTier === undefined) return 0
+  tierMs(call: Call, from: Millis): Millis {
+    const { client, space, key, excludesTier, endedAt } = call
+    if (excludesTier === undefined || this.tierCalls.length === 0) return 0
+    const invalidating = this.periodOfInvalidations(call)
     let [total, countedUntil] = [0, from]
     for (const each of this.tierCalls) {
       if (each.client !== client || each.space !== space) continue
-      if (excludesTier === 'key' && each.keys?.includes(key) === false) continue
-      const [start, end] = [Math.max(each.from, countedUntil), Math.min(each.until, endedAt)]
+      const isOfOtherKey = excludesTier === 'key' && each.keys?.includes(key) === false
+      const [earliest, latest] = isOfOtherKey ? invalidating : [from, endedAt]
+      const start = Math.max(each.from, countedUntil, earliest)
+      const end = Math.min(each.until, endedAt, latest)
       if (end <= start) continue
       total += end - start
       countedUntil = end
     }
     return total
+  }
+
+  /** A `set` may wait for its thread's invalidations, which wait for the tier's calls of other keys. */
+  private periodOfInvalidations({ client, space, start, end }: Call): [from: Millis, until: Millis] {
+    let [from, until] = [Number.POSITIVE_INFINITY, 0]
+    for (const other of this.calls) {
+      if (other.excludesTier !== 'cache' || other.client !== client || other.space !== space) continue
+      if (other.start < end && start < other.end)
+        [from, until] = [Math.min(from, other.startedAt), Math.max(until, other.endedAt)]
+    }
+    return [from, until]
   }
 
   /** Returns the calls of one workload by key, each list in the order of their starts. */
