@@ -5,7 +5,7 @@
 
 import type { Millis } from '../../../base/units.js'
 import type { Fail } from './check-calls.js'
-import type { Call, Client, History } from './history.js'
+import type { Call, Client, Disturbance, History } from './history.js'
 import { type Reached, reachableObjects } from './system/heap.js'
 
 /** The time that the library gets to clean up after a call. */
@@ -24,6 +24,8 @@ const reusedBuffersMax = 5
  * not answered has not ended.
  */
 const keepers = /HotValues\.|SharedReads\.gateway|\.behind\b|TierCall\.write/
+/** Messages that have been sent to a full mailbox wait here, up to `outboxBytesMax`, while its node hangs. */
+const mailboxOverflow = /MailboxWriter\.outbox/
 /** Every value of a workload has a field with this name, which its encoding contains near the start. */
 const marker = 'padding'
 const markerOffsetMax = 1_024
@@ -34,6 +36,8 @@ export function watchLeftovers(client: Client, history: History, fail: Fail): vo
   const { system } = thread
   const callsAfter = (time: Millis) =>
     history.calls.filter((call) => call.client === client && call.endedAt > time)
+  const isHanging = ({ kind, until }: Disturbance) =>
+    /^pause-(nodes?|holder)$/.test(kind) && system.now < until + cleanupMs
   let [checkedUntil, pausedMs, runsSince] = [0, 0, 0]
   const poll = () => {
     if (thread.isDead) return
@@ -52,6 +56,7 @@ export function watchLeftovers(client: Client, history: History, fail: Fail): vo
     )
     for (const [place, count] of heldValues(reachableObjects(thread, client.cluster))) {
       if (count <= recent + inFlight.length + reusedBuffersMax) continue
+      if (mailboxOverflow.test(place) && history.disturbances.some(isHanging)) continue
       const text = `${thread.name} has ${recent} recent calls at ${system.now.toFixed(1)}, but ${count} values in ${place}`
       fail('a queue holds the values of calls that have ended', text)
     }
