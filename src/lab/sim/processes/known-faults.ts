@@ -4,6 +4,8 @@
 //
 // Invariant: the pinned seed of every entry still shows its fault, so the fix must remove the entry.
 
+import type { Millis } from '../../../base/units.js'
+import { defaultTimeoutMs } from './check-calls.js'
 import type { Call, History } from './history.js'
 import type { Plan } from './plan.js'
 
@@ -27,7 +29,67 @@ export interface KnownFault {
   matches(evidence: Evidence): boolean
 }
 
-export const knownFaults: readonly KnownFault[] = []
+/** How long after its deadline a call may end. */
+const lateMsMax: Millis = 500
+
+export const knownFaults: readonly KnownFault[] = [
+  {
+    name: 'A growing queue is not shed until it has been longer than after an earlier burst or pause.',
+    seed: 7_000_889,
+    checks: ['a growing queue is not shed'],
+    matches: ({ calls: [late], history }) => late !== undefined && wasBelowEarlierPeak(late, history),
+  },
+  {
+    name: "A later call can extend a transaction's default timeout, if their keys are the same or are linked.",
+    seed: 7_000_519,
+    checks: ['a call exceeds its bound'],
+    matches: ({ calls: [late], history }) => late !== undefined && followsLaterCall(late, history),
+  },
+  {
+    name: 'While three sets of a key overlap in a slow, unordered tier, the first value can outlast the second set.',
+    seed: 7_002_210,
+    checks: ['writes take effect out of call order'],
+    matches: ({ calls: [, second, read], history }) =>
+      second !== undefined && read?.name === 'readTier' && isPassedInTier(second, read, history),
+  },
+]
+
+/** Whether the call's queue, one timeout before its arrival, was no longer than it had been long before. */
+function wasBelowEarlierPeak({ client, space, name, startedAt }: Call, history: History): boolean {
+  const calls = history.calls.filter((each) => each.client === client && each.space === space)
+  const sizeAt = (time: Millis) =>
+    calls.filter((each) => each.name === name && each.startedAt <= time && time < each.endedAt).length
+  const size = sizeAt(startedAt - defaultTimeoutMs)
+  return calls.some(({ startedAt: at }) => at < startedAt - 2 * defaultTimeoutMs && sizeAt(at) >= size)
+}
+
+/** Whether a later call has moved the transaction's line, or the queue of running functions. */
+function followsLaterCall(late: Call, history: History): boolean {
+  if (late.name !== 'transaction' || late.timeoutMs !== undefined) return false
+  return history.calls.some(({ client, name, key, outcome, start, endedAt }) => {
+    if (client !== late.client || outcome !== 'ok' || start <= late.start) return false
+    const leftMs = endedAt + defaultTimeoutMs - late.endedAt
+    if (name === 'transaction') return Math.abs(leftMs) < lateMsMax
+    return name === 'slowUpdate' && key === late.key && endedAt < late.endedAt && leftMs > -lateMsMax
+  })
+}
+
+/** Whether the tier, at the time of the read, was working on a call that had passed the `set`. */
+function isPassedInTier(
+  { client, name, key, startedAt, endedAt }: Call,
+  read: Call,
+  history: History,
+): boolean {
+  return history.tierCalls.some(
+    (each) =>
+      name === 'set' &&
+      each.client === client &&
+      each.keys?.includes(key) &&
+      startedAt < each.from &&
+      each.from < endedAt &&
+      read.startedAt < each.until,
+  )
+}
 
 /** The list describes this build, so it excuses nothing if another `build` is tested. */
 export function knownFaultsOf(build: string | undefined): readonly KnownFault[] {
