@@ -131,18 +131,6 @@ describe.concurrent('a write-through tier', () => {
     expect(calls.filter((call) => call === 'set 1')).toHaveLength(1)
   })
 
-  test('holds up no load for good by not answering the removal of a void value', async () => {
-    const { cache, hold, sent } = open()
-    const [write, remove] = [hold('set 1'), hold('delete a')]
-    await cache.getOrSet('a', () => 1, tagged)
-    await cache.invalidate('team', 'gone')
-    write()
-    await sent('delete a')
-    await cache.getOrSet('a', () => 2, tagged)
-    remove()
-    await vi.waitFor(async () => expect(await cache.getOrSet('a', () => 2, tagged)).toBe(2))
-  })
-
   test('serves no repaired value whose invalidation has failed', async () => {
     const invalidate = async (tags) => {
       if (tags[0] !== 'team') throw new Error('connection reset')

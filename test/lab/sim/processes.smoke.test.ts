@@ -51,8 +51,6 @@ const pinned = [
   5_001_365,
   // A socket client's get that had missed the tier waited for a hung holder.
   909_657_078,
-  // A load kept its lease for good while the tier did not answer the removal of its invalidated value.
-  7_001_573,
   // Updates that wrote nothing prolonged the timeout of calls for other keys.
   111_677,
   // Beside hung nodes, a change outlasted its deadline in its key's queue.

@@ -227,9 +227,9 @@ async function storeInTier<T>(
   if (tier === undefined || forTier === undefined || isVoid()) return
   await tier.keep(text, forTier)
   const isLate = await wasRevoked()
-  // Once the lease has ended, another thread may copy the value from the tier.
-  const voidCopies = () => context.entries.fence(key)
-  if ((isLate || isVoid()) && (await tier.removeVoid(text, voidCopies)) && isLate) await voidCopies()
+  if (isLate || isVoid()) await tier.removeVoid(text)
+  // Another thread may have copied the value from the tier in the meantime.
+  if (isLate) await context.entries.fence(key)
 }
 
 /** Encodes an uncached value for the calls in other threads. They receive an error if encoding fails. */

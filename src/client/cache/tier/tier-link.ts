@@ -16,7 +16,6 @@ import type { KeepOptions, Tier, TierEntry } from '../api/api.js'
 import { checkTags } from '../api/options.js'
 import type { Head } from '../store/entry.js'
 import { plainTag } from '../store/key-space.js'
-import { lostAfterMs } from './tier-order.js'
 import { type InvalidationPlace, type TierWrite, type TierWriter, voidTag } from './tier-writer.js'
 
 /** The longest time that a load waits for its write to the tier. */
@@ -189,19 +188,9 @@ export class TierLink<T> {
     if (!isDone) this.writer.followLoaded(key, write, written)
   }
 
-  /**
-   * Removes a value invalidated while being written to the tier. Reports a failure instead of throwing.
-   * Resolves to false if the tier stays silent, and then calls `onLate` if it ever responds.
-   */
-  async removeVoid(key: string, onLate: () => Promise<void>): Promise<boolean> {
-    const report = (error: unknown) => tierFailed(this.cache, 'delete', error)
-    const removed = this.writer
-      .removeLoaded(key)
-      .catch(report)
-      .then(() => true)
-    if (await withinOn(backgroundClock, removed, { ms: lostAfterMs })) return true
-    removed.then(onLate).catch(report)
-    return false
+  /** Removes a value invalidated while being written to the tier. Reports a failure instead of throwing. */
+  async removeVoid(key: string): Promise<void> {
+    await this.writer.removeLoaded(key).catch((error: unknown) => tierFailed(this.cache, 'delete', error))
   }
 
   /**
