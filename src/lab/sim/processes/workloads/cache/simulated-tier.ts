@@ -8,6 +8,7 @@ import { getOrInsert } from '../../../../../base/maps.js'
 import type { Random } from '../../../../../base/random.js'
 import type { Millis } from '../../../../../base/units.js'
 import type { Tier, TierChange, TierEntry } from '../../../../../client/cache/api/api.js'
+import { voidTag } from '../../../../../client/cache/tier/tier-writer.js'
 import { type Client, type History, nothing } from '../../history.js'
 import type { Thread } from '../../system/thread.js'
 import type { Value } from '../workload.js'
@@ -26,6 +27,8 @@ export interface TierWrite {
   readonly key: string | undefined
   /** The ID of the value, or `nothing` for a removal. */
   readonly id: number
+  /** True for the repair of an overtaken call, which may carry the value of a later one. */
+  readonly isVoid?: boolean
   readonly sentAt: Millis
   /** When the tier responds, whether or not the thread is ready for that. Infinity if it never does. */
   readonly answeredAt: Millis
@@ -89,9 +92,10 @@ export class SimulatedTier {
       },
       set: (key, value, { expiresAt, tags, isLoaded }) => {
         const since = readVersions.get(key)
-        return this.write(client, key, value.id, setMs, () => {
+        const apply = () => {
           if (!isLoaded || !this.hasChanged(key, tags, since)) this.store(key, { value, expiresAt, tags })
-        })
+        }
+        return this.write(client, key, value.id, setMs, apply, tags.includes(voidTag))
       },
       delete: (key) => this.write(client, key, nothing, removeMs, () => this.store(key, undefined)),
       invalidate: (tags) => this.write(client, undefined, nothing, removeMs, () => this.invalidate(tags)),
@@ -128,11 +132,18 @@ export class SimulatedTier {
     })
   }
 
-  private write(client: Client, stored: string | undefined, id: number, ms: Millis, apply: () => void) {
+  private write(
+    client: Client,
+    stored: string | undefined,
+    id: number,
+    ms: Millis,
+    apply: () => void,
+    isVoid = false,
+  ) {
     const fate = this.drawFate(client, ms, Number.POSITIVE_INFINITY)
     const key = stored === undefined ? undefined : this.keys.get(stored)
     const sentAt = client.thread.system.now
-    this.writes.push({ client, key, id, sentAt, answeredAt: sentAt + fate.responseMs })
+    this.writes.push({ client, key, id, isVoid, sentAt, answeredAt: sentAt + fate.responseMs })
     const subject =
       stored === undefined ? 'invalidate' : `${id === nothing ? 'delete' : 'set'}(${key}, ${id})`
     const effect = fate.effectMs === undefined ? 'no effect' : `effect after ${fate.effectMs.toFixed(1)} ms`

@@ -160,7 +160,8 @@ export function checkTierWaits({ history, space, fail }: WorkloadContext, { tier
       ({ sentAt, answeredAt }) => sentAt < set.endedAt && answeredAt > own.answeredAt,
     )
     // A set may also wait for the repair of its own write, and for a load that is writing to the tier.
-    if (!meanwhile.every(({ id }) => sets.has(id) && id !== own.id) || !history.isCalm(set)) continue
+    const areOfOtherSets = meanwhile.every(({ id, isVoid }) => sets.has(id) && id !== own.id && !isVoid)
+    if (!areOfOtherSets || !history.isCalm(set)) continue
     const later = meanwhile.find(
       (other) => isOtherSet(other) && isSlow(other) && other.sentAt > own.answeredAt,
     )
