@@ -153,13 +153,16 @@ export class History {
     const { client, space, key, excludesTier, endedAt } = call
     if (excludesTier === undefined || this.tierCalls.length === 0) return 0
     const invalidating = this.periodOfInvalidations(call)
+    const periods = this.tierCalls
+      .filter((each) => each.client === client && each.space === space)
+      .map((each): [from: Millis, until: Millis] =>
+        excludesTier === 'key' && each.keys?.includes(key) === false
+          ? [Math.max(each.from, invalidating[0]), Math.min(each.until, invalidating[1])]
+          : [each.from, each.until],
+      )
     let [total, countedUntil] = [0, from]
-    for (const each of this.tierCalls) {
-      if (each.client !== client || each.space !== space) continue
-      const isOfOtherKey = excludesTier === 'key' && each.keys?.includes(key) === false
-      const [earliest, latest] = isOfOtherKey ? invalidating : [from, endedAt]
-      const start = Math.max(each.from, countedUntil, earliest)
-      const end = Math.min(each.until, endedAt, latest)
+    for (const period of periods.sort(([a], [b]) => a - b)) {
+      const [start, end] = [Math.max(period[0], countedUntil), Math.min(period[1], endedAt)]
       if (end <= start) continue
       total += end - start
       countedUntil = end
@@ -169,7 +172,7 @@ export class History {
 
   /** A `set` may wait for its thread's invalidations, which wait for the tier's calls of other keys. */
   private periodOfInvalidations({ client, space, start, end }: Call): [from: Millis, until: Millis] {
-    let [from, until] = [Number.POSITIVE_INFINITY, 0]
+    let [from, until] = [Number.MAX_VALUE, 0]
     for (const other of this.calls) {
       if (other.excludesTier !== 'cache' || other.client !== client || other.space !== space) continue
       if (other.start < end && start < other.end)
