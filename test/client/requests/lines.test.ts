@@ -65,10 +65,14 @@ describe('a line', () => {
     expect([ended.refused, ended.expired]).toEqual([0, 0])
   })
 
-  test('serves a burst whole after smaller ones, while workers keep it from becoming short', () => {
+  test.each([
+    ['workers keep it from becoming short', 40, 0],
+    ['more and more workers join', 16, 2],
+  ])('serves a burst whole after smaller ones, while %s', (_, first, added) => {
     const { join, pass, state, ended, waiting } = startLine()
-    const workers = new Set(Array.from({ length: 16 }, () => join()))
-    for (const size of [0, 10, 20, 30, 200]) {
+    const workers = new Set(Array.from({ length: first }, () => join()))
+    for (const size of [0, 10, 20, 30, 40, 200]) {
+      for (let count = 0; count < added; count++) workers.add(join())
       for (let count = 0; count < size; count++) join()
       pass(6_000, () => {
         if (state.now % 50 !== 0) return

@@ -29,6 +29,9 @@ export class Backlog {
   /** The real time for which the queue has grown since it was short, and the tick of its peak. */
   private grownMs: Millis = 0
   private peakTick: Millis = 0
+  /** The smallest size since the last peak, and the smallest in the previous long gap between two peaks. */
+  private trough = Number.POSITIVE_INFINITY
+  private lastTrough = Number.POSITIVE_INFINITY
 
   /** A peak must exceed the last one by this multiple of the square root of its size. */
   constructor(private readonly margin = 1) {}
@@ -41,6 +44,17 @@ export class Backlog {
   /** Whether the queue has grown for longer than this, and one more call would make it longer than ever. */
   keepsGrowingAfter(ms: Millis): boolean {
     return this.grownMs > ms && this.belowPeak <= 0
+  }
+
+  /** Called on each arrival. A queue that drains as far between its peaks as before is not growing. */
+  forgetDrainedBursts(tickedAt: Millis): void {
+    this.trough = Math.min(this.trough, this.calls.size)
+    if (this.belowPeak > 0) return
+    if (tickedAt - this.peakTick > gapMsMax && !this.isOverloaded) {
+      if (this.trough <= this.lastTrough) [this.grownMs, this.peakTick] = [0, tickedAt]
+      this.lastTrough = this.trough
+    }
+    this.trough = Number.POSITIVE_INFINITY
   }
 
   /**
