@@ -70,6 +70,7 @@ export interface Disturbance {
 /** A period in which a cache was waiting for its tier. */
 export interface TierCall {
   readonly client: Client
+  readonly isDelete: boolean
   readonly space: string
   /** Undefined if the call concerns a tag or the whole cache. */
   readonly keys: readonly string[] | undefined
@@ -139,9 +140,16 @@ export class History {
   }
 
   /** Records that a cache has called its tier. Call the result when the tier has responded. */
-  beginTierCall(client: Client, space: string, keys?: readonly string[]): () => void {
+  beginTierCall(client: Client, space: string, keys?: readonly string[], isDelete = false): () => void {
     const { system } = client.thread
-    const call: TierCall = { client, space, keys, from: system.now, until: Number.POSITIVE_INFINITY }
+    const call: TierCall = {
+      client,
+      space,
+      keys,
+      isDelete,
+      from: system.now,
+      until: Number.POSITIVE_INFINITY,
+    }
     this.tierCalls.push(call)
     return () => {
       call.until = system.now

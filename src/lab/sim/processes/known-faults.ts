@@ -6,7 +6,7 @@
 
 import type { Millis } from '../../../base/units.js'
 import { defaultTimeoutMs } from './check-calls.js'
-import type { Call, History } from './history.js'
+import type { Call, History, TierCall } from './history.js'
 import type { Plan } from './plan.js'
 
 /** What a check has reported, and the run in which it did so. */
@@ -40,7 +40,7 @@ export const knownFaults: readonly KnownFault[] = [
     matches: ({ calls: [late], history }) => late !== undefined && wasBelowEarlierPeak(late, history),
   },
   {
-    name: "A later call can extend a transaction's default timeout, if their keys are the same or are linked.",
+    name: 'A later call can extend the default timeout of an update or transaction on the same or linked keys.',
     seed: 7_000_519,
     checks: ['a call exceeds its bound'],
     matches: ({ calls: [late], history }) => late !== undefined && followsLaterCall(late, history),
@@ -51,6 +51,12 @@ export const knownFaults: readonly KnownFault[] = [
     checks: ['writes take effect out of call order'],
     matches: ({ calls: [, second, read], history }) =>
       second !== undefined && read?.name === 'readTier' && isPassedInTier(second, read, history),
+  },
+  {
+    name: "A key's loads wait for as long as the tier leaves the removal of an invalidated load unanswered.",
+    seed: 7_001_573,
+    checks: ['a call never settles'],
+    matches: ({ calls: [open], history }) => open !== undefined && awaitsRemoval(open, history),
   },
 ]
 
@@ -63,13 +69,13 @@ function wasBelowEarlierPeak({ client, space, name, startedAt }: Call, history: 
   return calls.some(({ startedAt: at }) => at < startedAt - 2 * defaultTimeoutMs && sizeAt(at) >= size)
 }
 
-/** Whether a later call has moved the transaction's line, or the queue of running functions. */
+/** Whether a later call has moved this one's line, or the queue of running functions. */
 function followsLaterCall(late: Call, history: History): boolean {
-  if (late.name !== 'transaction' || late.timeoutMs !== undefined) return false
+  if (!['transaction', 'slowUpdate'].includes(late.name) || late.timeoutMs !== undefined) return false
   return history.calls.some(({ client, name, key, outcome, start, endedAt }) => {
     if (client !== late.client || outcome !== 'ok' || start <= late.start) return false
     const leftMs = endedAt + defaultTimeoutMs - late.endedAt
-    if (name === 'transaction') return Math.abs(leftMs) < lateMsMax
+    if (name === 'transaction' && late.name === name) return Math.abs(leftMs) < lateMsMax
     return name === 'slowUpdate' && key === late.key && endedAt < late.endedAt && leftMs > -lateMsMax
   })
 }
@@ -88,6 +94,16 @@ function isPassedInTier(
       startedAt < each.from &&
       each.from < endedAt &&
       read.startedAt < each.until,
+  )
+}
+
+/** The tier does not know the key of a memoized call. */
+function awaitsRemoval({ space, name, key }: Call, { tierCalls }: History): boolean {
+  const isUnanswered = (each: TierCall) =>
+    each.space === space && each.isDelete && each.until === Number.POSITIVE_INFINITY
+  return (
+    /^(getOrSet|reload|cached)/.test(name) &&
+    tierCalls.some((each) => isUnanswered(each) && (each.keys?.includes(key) ?? name === 'cached'))
   )
 }
 

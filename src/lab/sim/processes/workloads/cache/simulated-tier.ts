@@ -151,7 +151,13 @@ export class SimulatedTier {
     client.thread.system.note(
       `${client.thread.name} tier of ${this.space}: ${subject}, ${effect}, ${response}`,
     )
-    const end = this.history.beginTierCall(client, this.space, key === undefined ? undefined : [key])
+    const isDelete = stored !== undefined && id === nothing
+    const end = this.history.beginTierCall(
+      client,
+      this.space,
+      key === undefined ? undefined : [key],
+      isDelete,
+    )
     return this.perform(client, fate, apply).finally(end)
   }
 
