@@ -65,16 +65,18 @@ describe('a line', () => {
     expect([ended.refused, ended.expired]).toEqual([0, 0])
   })
 
+  // Each step adds workers and a burst, and then lets the line serve a call every 50 ms.
   test.each([
-    ['workers keep it from becoming short', 40, 0],
-    ['more and more workers join', 16, 2],
-  ])('serves a burst whole after smaller ones, while %s', (_, first, added) => {
+    ['smaller bursts that have drained', [40, 0, 0, 0, 0], [0, 10, 20, 30, 40], 6_000],
+    ['growth that has left it short', [16, 3, 3, 3, 3], [0, 0, 0, 0, 0], 6_000],
+    ['growth that has long ended', [40, 4, 4, 4, 4], [0, 0, 0, 0, 0], 15_000],
+  ])('with a pool of workers serves a burst whole after %s', (_, added, bursts, stepMs) => {
     const { join, pass, state, ended, waiting } = startLine()
-    const workers = new Set(Array.from({ length: first }, () => join()))
-    for (const size of [0, 10, 20, 30, 40, 200]) {
-      for (let count = 0; count < added; count++) workers.add(join())
+    const workers = new Set()
+    for (const [step, size] of [...bursts, 200].entries()) {
+      for (let count = 0; count < (added[step] ?? 0); count++) workers.add(join())
       for (let count = 0; count < size; count++) join()
-      pass(6_000, () => {
+      pass(stepMs, () => {
         if (state.now % 50 !== 0) return
         const served = waiting.shift()
         served.end(true)

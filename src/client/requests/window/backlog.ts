@@ -15,6 +15,8 @@ export interface WaitingCall extends Link<WaitingCall> {
 
 /** A longer gap between two peaks counts as this long, and an overload ends this long after a refusal. */
 const gapMsMax: Millis = 2_000
+/** A line is steady after this long without a peak or a refusal. A 4% overload peaks every 12 seconds. */
+const steadyMs: Millis = 13_000
 /** A queue is short while its oldest call has waited for less than this share of its timeout. */
 export const shortShare = 0.1
 
@@ -46,12 +48,14 @@ export class Backlog {
     return this.grownMs > ms && this.belowPeak <= 0
   }
 
-  /** Called on each arrival. A queue that drains as far between its peaks as before is not growing. */
-  forgetDrainedBursts(tickedAt: Millis): void {
+  /** Called on each arrival. A queue is not growing if it has long been steady, or drains as far as before. */
+  forgetOldGrowth(at: Millis, tickedAt: Millis): void {
     this.trough = Math.min(this.trough, this.calls.size)
     if (this.belowPeak > 0) return
+    const isSteady = Math.min(tickedAt - this.peakTick, at - this.refusedAt) > steadyMs
+    if (isSteady) this.isOverloaded = false
     if (tickedAt - this.peakTick > gapMsMax && !this.isOverloaded) {
-      if (this.trough <= this.lastTrough) [this.grownMs, this.peakTick] = [0, tickedAt]
+      if (isSteady || this.trough <= this.lastTrough) [this.grownMs, this.peakTick] = [0, tickedAt]
       this.lastTrough = this.trough
     }
     this.trough = Number.POSITIVE_INFINITY

@@ -42,7 +42,7 @@ export class Line {
     const joinedAt = pauses.runningTime(at)
     const first = backlog.calls.first as LinePlace | undefined
     const servedSince = served - (first?.servedBefore ?? served)
-    backlog.forgetDrainedBursts(pauses.tickedAt)
+    backlog.forgetOldGrowth(joinedAt, pauses.tickedAt)
     if (first !== undefined && servedSince > 0 && backlog.keepsGrowingAfter(timeoutMs)) {
       const waitedMs = joinedAt - first.joinedAt
       const waitMs = (backlog.calls.size * waitedMs) / servedSince
