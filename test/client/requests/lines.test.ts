@@ -86,6 +86,17 @@ describe('a line', () => {
     expect(ended.refused).toBe(0)
   })
 
+  test('serves a job whole that arrives in five batches, if the thread blocks between two of them', () => {
+    const { join, run, block, ended } = startLine()
+    run(3_000, 0, 0)
+    for (let batch = 1; batch <= 5; batch++) {
+      for (let count = 0; count < 40; count++) join()
+      run(1_200, 0, 100)
+      if (batch === 2) block(3_000)
+    }
+    expect(ended.refused).toBe(0)
+  })
+
   test('refuses no worker that returns, after a growing number of them has made it long', () => {
     const { join, run, ended } = startLine()
     for (let workers = 0; workers < 16; workers++) {

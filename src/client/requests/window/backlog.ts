@@ -56,7 +56,7 @@ export class Backlog {
     if (isSteady) this.isOverloaded = false
     if (tickedAt - this.peakTick > gapMsMax && !this.isOverloaded) {
       if (isSteady || this.trough <= this.lastTrough) [this.grownMs, this.peakTick] = [0, tickedAt]
-      this.lastTrough = this.trough
+      this.lastTrough = this.calls.size === 0 ? Number.POSITIVE_INFINITY : this.trough
     }
     this.trough = Number.POSITIVE_INFINITY
   }
