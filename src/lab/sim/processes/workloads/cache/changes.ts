@@ -3,7 +3,7 @@
 
 import type { Millis } from '../../../../../base/units.js'
 import type { TierChange } from '../../../../../client/cache/api/api.js'
-import { type Call, type Client, nothing, type Request } from '../../history.js'
+import { type Call, nothing, type Request } from '../../history.js'
 import { pick } from '../../plan.js'
 import type { Step } from '../workload.js'
 import { everyKey, groupOf } from './key-layout.js'
@@ -86,7 +86,7 @@ export class Changes {
     const { tier } = recorder.facts
     const request = { writes: nothing, extraMs: removalMs, excludesTier: 'key', ...more } as const
     if (tier === undefined) return recorder.call(step, name, act, request)
-    const patiently: Act = (...args) => Promise.race([act(...args), giveUpOn(tier, step.client)])
+    const patiently: Act = (cache, own, call) => Promise.race([act(cache, own, call), giveUpOn(tier, call)])
     const mayFailWith = this.failuresOf(tier)
     return recorder.call(step, name, tier.profile.fault === 'silent' ? patiently : act, {
       ...request,
@@ -130,9 +130,11 @@ export class Changes {
   }
 }
 
-/** Rejects after `silenceMsMax` if the tier has left a call of the client without a response. */
-async function giveUpOn(tier: SimulatedTier, client: Client): Promise<never> {
-  await client.thread.sleep(silenceMsMax)
-  if (tier.isSilentTo(client)) throw new Error(tierFailure)
+/** Rejects at a multiple of `silenceMsMax` if the tier has left a call of the client without a response. */
+async function giveUpOn(tier: SimulatedTier, call: Call): Promise<never> {
+  while (call.outcome === 'open') {
+    await call.client.thread.sleep(silenceMsMax)
+    if (tier.isSilentTo(call.client)) throw new Error(tierFailure)
+  }
   return new Promise(() => {})
 }
