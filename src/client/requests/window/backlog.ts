@@ -48,7 +48,7 @@ export class Backlog {
     return this.grownMs > ms && this.belowPeak <= 0
   }
 
-  /** Called on each arrival. A queue is not growing if it has long been steady, or drains as far as before. */
+  /** Called on each arrival. A queue that has long been steady, or drains as before, is not growing. */
   forgetOldGrowth(at: Millis, tickedAt: Millis): void {
     this.trough = Math.min(this.trough, this.calls.size)
     if (this.belowPeak > 0) return
