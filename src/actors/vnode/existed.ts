@@ -4,7 +4,7 @@
 //
 // Invariant: a delete never takes credit for another delete's tombstone, and never mistakes its own for one.
 
-import type { Incarnation, Millis } from '../../base/units.js'
+import type { Incarnation, Key, Millis } from '../../base/units.js'
 import { expiryTime, type Put } from '../../core/protocol/write.js'
 import { isSamePut, isSeriesEntry } from '../../core/versions/attempts.js'
 import { latestOf } from '../../core/versions/merge.js'
@@ -12,8 +12,13 @@ import type { Dot, Sibling, StoredObject, Timestamp } from '../../core/versions/
 import { tryDecodeObject } from '../../core/versions/object-codec.js'
 import { contextOf, liveSiblings } from '../../core/versions/read.js'
 import { coversEntry, join, seen } from '../../core/versions/vector.js'
-import type { VnodeTurn } from '../actor.js'
+import type { StorageTurn, VnodeTurn } from '../actor.js'
 import { isOvertaken } from './earlier-attempts.js'
+
+/** A delete that a clear has overtaken is not stored and must find nothing, or two could report one value. */
+export function isLateDelete(isDelete: boolean, key: Key, turn: StorageTurn): boolean {
+  return isDelete && turn.objects.isCleared(key)
+}
 
 export function existedBefore(message: Put, local: StoredObject | undefined, turn: VnodeTurn): boolean {
   if (local === undefined || isFromDirectPut(local, message)) return false

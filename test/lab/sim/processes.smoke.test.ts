@@ -51,6 +51,8 @@ const pinned = [
   5_001_365,
   // A socket client's get that had missed the tier waited for a hung holder.
   909_657_078,
+  // Two deletes that a clear had overtaken both reported the same value.
+  7_400_675,
   // Updates that wrote nothing prolonged the timeout of calls for other keys.
   111_677,
   // Beside hung nodes, a change outlasted its deadline in its key's queue.
