@@ -4,6 +4,9 @@
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 
+/** Node.js 24 can deadlock in `process.exit()` while V8 compiles in the background. */
+const exitMsMax = 30_000
+
 /** Starts a script that calls `serveCalls`. */
 export function startWorker(script) {
   const child = fork(script)
@@ -23,7 +26,9 @@ export function startWorker(script) {
     },
     stop: async () => {
       if (child.connected) child.disconnect()
+      const timer = setTimeout(() => child.kill('SIGKILL'), exitMsMax)
       await exited
+      clearTimeout(timer)
     },
   }
 }
