@@ -109,14 +109,14 @@ function cacheAsideTable({ rows, breakEven }) {
   return `${table}\n\nBy interpolation, the CPU times are equal at a hit ratio of ${ratios}.`
 }
 
-function keyvTable({ rows, machine }) {
+function keyvTable({ rows }) {
   const stores = {
     cache: 'Cache',
     socket: 'Cache, through the socket',
     bucket: 'Memory-only bucket, n = 1',
     redis: 'Redis',
   }
-  const table = markdown(
+  return markdown(
     ['Behind Keyv', 'Callers', 'Hit', 'Miss', 'Set', 'Delete'],
     rows.map((row) => [
       stores[row.store],
@@ -124,7 +124,6 @@ function keyvTable({ rows, machine }) {
       ...[row.hit, row.miss, row.set, row.delete].map(number),
     ]),
   )
-  return `${table}\n\nMachine: ${machine.cpu}, ${machine.cores} cores.`
 }
 
 function socketTable(rows) {
