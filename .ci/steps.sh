@@ -1,8 +1,8 @@
 # The steps of CI, and the slices that they belong to. Sourced by .ci/run, which sets $work and $slice.
 # The step `a-b` is the function `step_a_b`. Tests run a tenth of their fixed seeds unless a step says otherwise.
 
-# The commits of 0.8.0 and 0.7.0.
-last_releases=(6a1843b5 3b98bb12)
+# The commits of 0.9.0 and 0.8.0.
+last_releases=(9a6ac0ff 6a1843b5)
 
 common='workflow short journeys chaos upgrade model system long simulated seeds compare'
 # test/support/rotation.ts also knows the number of slices.

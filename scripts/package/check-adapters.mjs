@@ -3,7 +3,7 @@
 // guides on adapters and jobs, and scripts/package/consumer-adapters.mjs. scripts/package/check-package.mjs
 // calls it like this:
 //
-//     node scripts/package/check-adapters.mjs ringspun-0.9.0.tgz
+//     node scripts/package/check-adapters.mjs ringspun-0.10.0.tgz
 import { execFile } from 'node:child_process'
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'

@@ -2,7 +2,7 @@
 // major version, it installs NestJS and the packed package into an empty folder, compiles the recipe with
 // scripts/package/consumer-nest-module.ts, and runs scripts/package/consumer-nest.mjs. No Redis client is
 // installed there. scripts/package/check-package.mjs runs it with the packed file: `node
-// scripts/package/check-nest.mjs ringspun-0.9.0.tgz`.
+// scripts/package/check-nest.mjs ringspun-0.10.0.tgz`.
 
 import { execFile } from 'node:child_process'
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'

@@ -3,7 +3,7 @@
 // server processes share their cached responses and shut down by themselves. Nitro also runs in development
 // mode. scripts/package/check-package.mjs runs it with the packed file:
 //
-//     node scripts/package/check-shared-caches.mjs ringspun-0.9.0.tgz
+//     node scripts/package/check-shared-caches.mjs ringspun-0.10.0.tgz
 
 import { notStrictEqual, ok, strictEqual } from 'node:assert'
 import { spawn } from 'node:child_process'
