@@ -51,15 +51,15 @@ test('a put survives a clear whose effect an earlier delete has reported', async
   await overwrite(jobs, 'job', 'old')
   const cleared = holdQueue('reported', () => jobs.clear())
   await Promise.all([jobs.delete('job'), jobs.put('job', 'new'), cleared])
-  // Only a delete in a bucket with siblings reads first, and so passes the clear.
-  expect((await jobs.get('job')).values).toEqual(conflicts === 'siblings' ? ['new'] : [])
+  expect((await jobs.get('job')).values).toEqual(['new'])
 })
 
-test('a clear removes the queued puts that were called before it', async () => {
+test('puts that are still queued during a clear take effect after it', async () => {
   const jobs = cluster.bucket<string>('removed')
   const cleared = holdQueue('removed', () => jobs.clear())
-  await Promise.all([jobs.put('job', 'first'), jobs.put('job', 'second'), cleared])
-  expect((await jobs.get('job')).values).toEqual([])
+  const puts = await Promise.all([jobs.put('job', 'first'), jobs.put('job', 'second'), cleared])
+  expect(puts).toMatchObject([{ existed: false }, { existed: true }, undefined])
+  expect((await jobs.get('job')).values).toContain('second')
 })
 
 test('a put that is queued behind an update does not write to a dropped bucket', async () => {

@@ -17,6 +17,7 @@ import type { Envelope } from '../../core/protocol/envelope.js'
 import {
   coordinatorSilentMs,
   isDecided,
+  isOvertakenByClear,
   type Level,
   mayReadStale,
   needsRead,
@@ -366,7 +367,9 @@ export function putFailed(
   closeAttempt(state, envelope.request, put)
   if (!put.tried.includes(coordinator)) put.tried.push(coordinator)
   if (errorTable[message.code].outcome === 'indeterminate') put.mayBeStored = true
-  if (put.requests.length > 0) return
+  // Whatever another attempt has stored is cleared too, so the put need not wait for a hung coordinator.
+  if (isOvertakenByClear(message)) put.mayBeStored ||= put.requests.length > 0
+  else if (put.requests.length > 0) return
   if (message.code === 'expired' && mayReadAgain(put, turn)) return restart(state, put, turn)
   // A late attempt has found a version that it cannot order (vnode/put.ts).
   if (message.code === 'expired' && isOfCache(put.envelope.message.key) && !isPastDeadline(pending, turn))

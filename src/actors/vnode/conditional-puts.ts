@@ -87,8 +87,7 @@ function conditionFailure(
   // The condition concerns the stored value, which this replica may be missing. For an exact bucket, the
   // gateway has read enough other replicas.
   if (!state.complete && !message.exact) return failed('recovering', { node: state.self.node })
-  if (isVoid(message, turn)) return failed('condition-failed', { cleared: true })
-  if (isLockedOut(message, local, turn)) return failed('condition-failed', { locked: true })
+  if (isLockedOut(message, local)) return failed('condition-failed', { locked: true })
   return unmetCondition(message, local, expiryTime(message, turn.wall))
 }
 
@@ -112,8 +111,8 @@ export function unmetCondition(
  * Whether a transaction has locked the key. Only a put that names the lock version may replace it. The
  * client sends any other put again once the key is unlocked (client/transactions/locked-keys.ts).
  */
-function isLockedOut(message: Put, local: StoredObject | undefined, turn: VnodeTurn): boolean {
-  return isBlockedByLock(message, local) && !isRead(message) && !turn.objects.isCleared(message.key)
+function isLockedOut(message: Put, local: StoredObject | undefined): boolean {
+  return isBlockedByLock(message, local) && !isRead(message)
 }
 
 export function isBlockedByLock(message: Put, local: StoredObject | undefined): boolean {
@@ -121,16 +120,6 @@ export function isBlockedByLock(message: Put, local: StoredObject | undefined): 
     isLocked(local) &&
     (message.condition !== 'unchanged' || !namesLatest(message.context, local as StoredObject))
   )
-}
-
-/**
- * Whether the put must fail because its bucket was cleared after the client issued it. Nodes no longer store
- * the key, so every such put would find it absent, and several could succeed.
- */
-function isVoid(message: Put, turn: VnodeTurn): boolean {
-  const { key, condition, change, exact } = message
-  const isConcerned = condition === 'unchanged' || (exact && (condition !== 'none' || change === 'operation'))
-  return isConcerned && !isRead(message) && turn.objects.isCleared(key)
 }
 
 /**

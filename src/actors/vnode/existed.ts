@@ -4,30 +4,16 @@
 //
 // Invariant: a delete never takes credit for another delete's tombstone, and never mistakes its own for one.
 
-import type { Incarnation, Key, Millis } from '../../base/units.js'
-import { replicatedMessage } from '../../core/protocol/replicated-codec.js'
-import { expiryTime, type Level, type Put, type Replicated } from '../../core/protocol/write.js'
+import type { Incarnation, Millis } from '../../base/units.js'
+import { expiryTime, type Put } from '../../core/protocol/write.js'
 import { isSamePut, isSeriesEntry } from '../../core/versions/attempts.js'
 import { latestOf } from '../../core/versions/merge.js'
 import type { Dot, Sibling, StoredObject, Timestamp } from '../../core/versions/object.js'
 import { tryDecodeObject } from '../../core/versions/object-codec.js'
 import { contextOf, liveSiblings } from '../../core/versions/read.js'
 import { coversEntry, join, seen } from '../../core/versions/vector.js'
-import type { StorageTurn, VnodeTurn } from '../actor.js'
+import type { VnodeTurn } from '../actor.js'
 import { isOvertaken } from './earlier-attempts.js'
-
-/** A delete that a clear has overtaken is not stored and must find nothing, or two could report one value. */
-export function isLateDelete(isDelete: boolean, key: Key, turn: StorageTurn): boolean {
-  return isDelete && turn.objects.isCleared(key)
-}
-
-/**
- * A late delete counts toward `w`, so its response outranks what the other replicas have found. A replica
- * checks for a clear after it has tried to store the delete, because one can happen at any moment.
- */
-export function lateDeleteResponse(level: Level, mayBeDisplaced: boolean): Replicated {
-  return replicatedMessage(level, false, false, mayBeDisplaced, Number.MAX_SAFE_INTEGER)
-}
 
 export function existedBefore(message: Put, local: StoredObject | undefined, turn: VnodeTurn): boolean {
   if (local === undefined || isFromDirectPut(local, message)) return false

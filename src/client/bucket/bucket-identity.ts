@@ -4,8 +4,6 @@
 // Invariant: the object writes to the new bucket only if that keeps the guarantees of the dropped one.
 
 import { RingspunError } from '../../base/errors.js'
-import { bucketOf, bucketPrefix } from '../../base/internal-key.js'
-import type { Key } from '../../base/units.js'
 import type { BucketProperties } from '../api/api.js'
 import type { ClusterCore } from '../cluster/core.js'
 
@@ -39,15 +37,6 @@ export class BucketIdentity {
     this.properties = properties
     return properties
   }
-}
-
-/** Whether the key's bucket was dropped after the key was built, even if the name is in use again. */
-export function wasDroppedSince({ current }: ClusterCore, key: Key): boolean {
-  const name = bucketOf(key)
-  // This refreshes an attached thread's copy of the catalog.
-  current.propertiesOf(name)
-  const creation = current.creationOf(name)
-  return creation === undefined || key < bucketPrefix(name, creation)
 }
 
 function lostProperty(before: BucketProperties, after: BucketProperties): string | undefined {

@@ -2,6 +2,7 @@
 
 import { crc32 } from '../../base/crc.js'
 import { RingspunError } from '../../base/errors.js'
+import { isOfCache } from '../../base/internal-key.js'
 import type { Key } from '../../base/units.js'
 import { ClientPut, type Put } from '../../core/protocol/write.js'
 import type { BucketProperties, KeyInput, WriteOptions } from '../api/api.js'
@@ -34,7 +35,20 @@ export function makePut<W extends PutIntent>(
   const { encoding, bytes: value } = encodeFor(internal, intent, encode)
   const checksum = crc32(value, hash)
   const seen = readContext(core, internal, hash, options.context)
-  const needs = { exact, conflicts, n, r, w, dw, pw, level: durability, clockEntriesMax: clockEntries }
+  // A cache's clear removes the entries that the thread has set before it, awaited or not.
+  const followsClear = !isOfCache(internal)
+  const needs = {
+    exact,
+    conflicts,
+    n,
+    r,
+    w,
+    dw,
+    pw,
+    level: durability,
+    clockEntriesMax: clockEntries,
+    followsClear,
+  }
   return new ClientPut({ key: internal, hash }, intent, { value, encoding, checksum }, seen, needs)
 }
 

@@ -64,7 +64,6 @@ export class QueuedDelete<T> extends QueuedWrite<WriteResult<T>> {
     const { put, writes } = this
     const seen = { context: object && contextOf(object), coordinator: object === undefined ? 0 : fastest }
     const message = new ClientPut(writes.locate(this.userKey), put, put, seen, put)
-    queue.noteGeneration(message.key)
     this.handOver(message, writes.reader, queue)
   }
 }

@@ -2,7 +2,7 @@
 // where possible (merge-puts.ts), so that a hot key costs one round trip per group and not per call.
 
 import { RingspunError } from '../../base/errors.js'
-import { ClientPut, type Put, type PutFailed, type PutResponse } from '../../core/protocol/write.js'
+import type { Put, PutFailed, PutResponse } from '../../core/protocol/write.js'
 import { now } from '../../runtime/threads/clock.js'
 import type { RequestOptions } from '../api/api.js'
 import type { ClusterCore } from '../cluster/core.js'
@@ -10,7 +10,6 @@ import { verbOf } from '../requests/failure.js'
 import { markUnsent, QueuedWrite, sendForAll } from '../requests/queued-write.js'
 import type { WriteReader } from '../requests/requests.js'
 import type { KeyQueue } from '../requests/write-queue.js'
-import { wasDroppedSince } from './bucket-identity.js'
 import { type Merger, mergerFor } from './merge-puts.js'
 
 /** Sends a put or queues it behind its key's prior writes. `isOrdered` is false if the caller orders them. */
@@ -41,8 +40,8 @@ export class QueuedPut<R> extends QueuedWrite<R> {
   private mayMerge = true
 
   constructor(
-    private readonly core: ClusterCore,
-    private put: Put,
+    core: ClusterCore,
+    private readonly put: Put,
     waits: RequestOptions,
     private readonly reader: WriteReader<R>,
   ) {
@@ -58,31 +57,12 @@ export class QueuedPut<R> extends QueuedWrite<R> {
   }
 
   start(queue: KeyQueue): void {
-    if (!this.followClear(queue)) return queue.release()
     const merger = this.mayMerge && queue.peek() !== undefined ? mergerFor(this.put) : undefined
     if (merger === undefined) return this.sendAlone(queue)
     const group: QueuedPut<unknown>[] = [this as QueuedPut<unknown>]
-    queue.takeWhile(
-      group,
-      (next) => next instanceof QueuedPut && next.mayMerge && next.followClear(queue) && merger.add(next.put),
-    )
+    queue.takeWhile(group, (next) => next instanceof QueuedPut && next.mayMerge && merger.add(next.put))
     if (group.length === 1) this.sendAlone(queue)
     else void QueuedPut.sendMerged(group, merger, queue).then(() => queue.release())
-  }
-
-  /**
-   * Moves the put to the queue's generation if an earlier write has already passed a clear, and would
-   * otherwise outlive this one. If that was a drop, it fails the put instead, and returns false.
-   */
-  private followClear({ key }: KeyQueue): boolean {
-    const { put } = this
-    if (put.key >= key) return true
-    if (wasDroppedSince(this.core, put.key)) {
-      this.fail('bucket-dropped', {}, 'the bucket was dropped while the write was waiting for earlier writes')
-      return false
-    }
-    this.put = new ClientPut({ key, hash: put.hash }, put, put, put, put)
-    return true
   }
 
   private sendAlone(queue: KeyQueue): void {

@@ -249,7 +249,6 @@ class UpdateBatch {
     const { change, expires, keepExpiry } = last
     const intent = { change, expires, keepExpiry, condition: 'unchanged', returnPrevious: false } as const
     const put = new ClientPut(last, intent, last, { context: base.context, coordinator: base.fastest }, last)
-    this.queue.noteGeneration(put.key)
     let response: PutOutcome | undefined
     try {
       response = await traced('bucket', this, 'put', this.send, this.first.userKey, put, writers)
@@ -309,7 +308,7 @@ class UpdateBatch {
     if (mayBeStale && (this.wasStale || this.updates.some(({ triesLeft }) => triesLeft <= 1)))
       return undefined
     const begunAt = core.current.meter.beginGets()
-    this.queue.noteGeneration(keys.internal(keys.prepare(userKey)))
+    keys.prepare(userKey)
     const found = readUnconfirmed(core, bucket.properties, keys.words)
     if (found === undefined) return undefined
     core.current.meter.countSharedGet(keys.counts, valuesIn(found.object))
@@ -329,9 +328,7 @@ class UpdateBatch {
 
   private fetch(userKey: KeyInput): Promise<FoundObject> {
     const { writes } = this.first
-    const located = writes.locate(userKey)
-    this.queue.noteGeneration(located.key)
-    return readForWrite(writes.core, this.updates, writes.bucket.properties, located)
+    return readForWrite(writes.core, this.updates, writes.bucket.properties, writes.locate(userKey))
   }
 }
 

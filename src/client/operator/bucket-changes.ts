@@ -1,6 +1,6 @@
 // Converts a bucket to an exact one, or drops it. The owning thread first freezes the bucket: every thread
 // refuses new writes to it (write-gate.ts). A conversion also waits for the earlier ones. A drop need not,
-// because they go to the generation that it discards.
+// because they never leave the generation that it discards.
 //
 // Invariant: one write of buckets.json commits the change. Nothing before it alters a value, and a freeze
 // exists only in memory, so after a crash the bucket is either unchanged or completely changed.

@@ -129,8 +129,8 @@ const refusals: Readonly<Record<string, (number: unknown) => string>> = {
 function reasonOf(code: ErrorCode, { exists, changed, cleared, refused, number }: ErrorDetails): string {
   const refusal = refusals[String(refused)]
   if (refusal !== undefined) return refusal(number)
+  if (cleared === true) return 'the bucket was cleared or dropped during the request'
   if (code === 'condition-failed') {
-    if (cleared === true) return 'the bucket was cleared during the request'
     if (changed === true) return 'the key has changed since the context was read'
     if (exists !== undefined) return exists ? 'the key has a value' : 'the key has no value'
   }

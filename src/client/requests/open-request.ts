@@ -1,10 +1,15 @@
 // A request in flight. It turns its response or its failure into the result of the caller's promise.
 
-import type { ErrorCode, ErrorDetails } from '../../base/errors.js'
+import { type ErrorCode, type ErrorDetails, errorTable } from '../../base/errors.js'
 import { bucketOf } from '../../base/internal-key.js'
 import type { Millis, NodeId, RequestId } from '../../base/units.js'
-import type { ClientMessage, Envelope, Message } from '../../core/protocol/envelope.js'
-import type { Put, PutFailed } from '../../core/protocol/write.js'
+import {
+  type ClientMessage,
+  type Envelope,
+  type Message,
+  PlainEnvelope,
+} from '../../core/protocol/envelope.js'
+import { isOvertakenByClear, type Put, type PutFailed } from '../../core/protocol/write.js'
 import { blamingPause, failureOf, rejectedWithStack } from './failure.js'
 import type { Meter } from './meter.js'
 import { shedError } from './refusals.js'
@@ -32,6 +37,9 @@ export interface WriteReader<R> {
   /** Called just before the write is sent. If it returns false, the write resolves to undefined unsent. */
   readonly isWanted?: ((sentUntil: Millis) => boolean) | undefined
 }
+
+/** Returns the put in its bucket's current generation, or undefined if it stays in its own. */
+export type FollowClear = (put: Put) => Put | undefined
 
 /** The requests that change nothing, and are therefore safe to resend. */
 const repeatable: ReadonlySet<string> = new Set([
@@ -67,6 +75,8 @@ export class OpenRequest {
   slot = 0
   /** The total of the thread's pauses when the envelope got its deadline. */
   pausedBefore: Millis = 0
+  /** The failure of an attempt that readers may have seen before a clear. It outranks a later refusal. */
+  private doubt: PutFailed | undefined
 
   constructor(
     readonly resolve: (result: never) => void,
@@ -124,13 +134,39 @@ export class OpenRequest {
     return this.isWrite ? 'coordinator-lost' : 'unavailable'
   }
 
+  /** Moves a write to its bucket's current generation, and returns whether that is a new one. */
+  followClear(follow: FollowClear | undefined): boolean {
+    const { to, from, request, deadline, message } = this.envelope
+    const moved = message.type === 'put' ? follow?.(message) : undefined
+    if (moved !== undefined) this.envelope = new PlainEnvelope(to, from, request, deadline, moved)
+    return moved !== undefined
+  }
+
+  /** Whether a clear has overtaken the write, which is now ready to be sent again. */
+  retriesAfterClear(response: ClientMessage, follow: FollowClear | undefined): boolean {
+    if (response.type !== 'put-failed' || !isOvertakenByClear(response) || this.isAbandoned) return false
+    if (response.code !== 'condition-failed') {
+      this.doubt = response
+      this.isWanted = undefined
+    }
+    return this.followClear(follow)
+  }
+
+  private failureAfter(response: PutFailed): PutFailed {
+    if (errorTable[response.code]?.outcome !== 'refused') return response
+    // Only a drop keeps a write from following its bucket.
+    const isDropped = isOvertakenByClear(response) && (this.message as Put).followsClear === true
+    return this.doubt ?? (isDropped ? { type: 'put-failed', code: 'bucket-dropped', details: {} } : response)
+  }
+
   settle(meter: Meter, response: ClientMessage): void {
     if (this.isAbandoned) return
     switch (response.type) {
       case 'put-failed': {
-        const result = this.onRefusal?.(response)
-        if (result === undefined) return this.fail(meter, response.code, response.details)
-        meter.ended(this.envelope.message, this.begunAt, response.code)
+        const failure = this.failureAfter(response)
+        const result = this.onRefusal?.(failure)
+        if (result === undefined) return this.fail(meter, failure.code, failure.details)
+        meter.ended(this.envelope.message, this.begunAt, failure.code)
         return this.resolve(result as never)
       }
       case 'get-failed':

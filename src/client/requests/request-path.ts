@@ -6,6 +6,7 @@ import type { Get } from '../../core/protocol/read.js'
 import type { Put } from '../../core/protocol/write.js'
 import type { Ring } from '../../core/ring/ring.js'
 import type { ReadinessGate } from './deferred-requests.js'
+import type { FollowClear } from './open-request.js'
 
 /** The way from this thread to the gateways. */
 export interface RequestPath {
@@ -20,6 +21,7 @@ export interface RequestPath {
   readonly ended: (gateway: NodeId, isInTime: boolean) => void
   /** Resolves to the response to a request that met a locked key, or to undefined if it can be sent again. */
   readonly passLock: (message: Get | Put, deadline: Millis) => Promise<ClientMessage | undefined>
+  readonly followClear?: FollowClear
   /** Returns the ring, once this thread knows it. */
   readonly ring?: () => Ring | undefined
   /** Undefined if the cluster has no home. */

@@ -2,8 +2,8 @@
 // later writes wait. When a write reaches the head, it may combine the writes behind it into one request.
 //
 // Invariant: a key has at most one write request in flight. Retries, second coordinators and different
-// gateways therefore cannot reorder its writes, whatever route each of them takes. Nor can a clear: no write
-// goes to an earlier generation of the bucket than a write ahead of it has used.
+// gateways therefore cannot reorder its writes, whatever route each of them takes. Nor can a clear, because
+// a write takes its bucket's generation when it is sent.
 
 import { Chain, type Link } from '../../base/chain.js'
 import { withoutGeneration } from '../../base/internal-key.js'
@@ -38,8 +38,7 @@ export class KeyQueue extends Line {
   /** A queue without an owner serves a single write that needs no order. */
   constructor(
     private readonly owner: WriteQueues | undefined,
-    /** The key in the latest generation of its bucket that any write of this queue has used. */
-    public key: Key,
+    readonly key: Key,
     readonly slot: number,
   ) {
     super()
@@ -50,11 +49,6 @@ export class KeyQueue extends Line {
     const batch = this.isBusy ? undefined : this.peek()?.batch
     if (batch !== undefined) this.advance(batch.movedAt)
     return super.movedAt
-  }
-
-  /** Records that a write has used the key in this generation. Later generations sort after earlier ones. */
-  noteGeneration(key: Key): void {
-    if (key > this.key) this.key = key
   }
 
   /** Occupies a new queue for a write that is sent at once. */

@@ -127,6 +127,7 @@ export class SimClient {
       clockEntriesMax: options.clockEntries ?? limits.clockEntriesMax,
       pw: options.pw ?? 0,
       fallbackFor: 0,
+      ...(options.followsClear && { followsClear: true }),
     }
     return this.send(message, options.timeoutMs, options.via)
   }

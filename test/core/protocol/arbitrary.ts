@@ -140,9 +140,11 @@ export const generators = {
       clockEntriesMax: small,
       attempt: optional(attempt),
       asOf: optional(millis),
+      followsClear: fc.boolean(),
     })
-    .map(({ attempt: ofPut, priorRead, asOf, ...put }) => ({
+    .map(({ attempt: ofPut, priorRead, asOf, followsClear, ...put }) => ({
       ...put,
+      ...(followsClear && { followsClear }),
       ...(asOf !== undefined && { asOf }),
       ...(ofPut !== undefined && { attempt: ofPut }),
       ...(priorRead !== undefined && { priorRead }),
