@@ -31,13 +31,12 @@ describe('options are checked before anything is created', () => {
     expect(existsSync(dir)).toBe(false)
   })
 
-  test('#55 the server warns about an address that it does not recognize as loopback', async () => {
-    // An IPv4-mapped loopback address, so that the test opens no port to other machines.
-    const open = await serve('--dir', temporary(), ...few, '--host', '::ffff:127.0.0.1', '--quiet')
-    expect(await (await Connection.open(open.port)).say('PING')).toBe('PONG')
-    expect((await open.end('SIGTERM')).stderr).toMatch(
-      /warn listening on ::ffff:127\.0\.0\.1 without a password: every client/,
-    )
+  test('#55 the server refuses a public address without a password, and accepts any loopback address', async () => {
+    const refused = ringspun('serve', '--dir', temporary(), '--port', '0', '--host', '0.0.0.0')
+    expectRefused(refused, 64, 'refusing to listen on 0.0.0.0 without a password')
+    const mapped = await serve('--dir', temporary(), ...few, '--host', '::ffff:127.0.0.1', '--quiet')
+    expect(await (await Connection.open(mapped.port)).say('PING')).toBe('PONG')
+    expect(withoutSlowWarnings((await mapped.end('SIGTERM')).stderr)).toBe('')
     const closed = await serve('--dir', temporary(), ...few, '--quiet')
     // On a busy machine, the server may warn about a slow node.
     expect(withoutSlowWarnings((await closed.end('SIGTERM')).stderr)).toBe('')
