@@ -2,14 +2,15 @@
 // for Prometheus.
 //
 // Invariants: a request is served only if its Host header names this server and, if there are passwords, it
-// has one of them (Basic authentication). The page runs and loads only its own files
-// (Content-Security-Policy).
+// has one of them (Basic authentication). A private server also checks the client's user. The page runs and
+// loads only its own files (Content-Security-Policy).
 
 import { readFileSync } from 'node:fs'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { createServer as createTlsServer } from 'node:https'
 import { RingspunError } from '../base/errors.js'
 import { listen } from '../server/listen.js'
+import { type OwnUserCheck, ownUserCheck, strangerRefusal } from '../server/own-user.js'
 import type { Passwords, Verdict } from '../server/passwords.js'
 import type { TlsIdentity } from '../server/tls-identity.js'
 import { Broadcast } from './broadcast.js'
@@ -31,6 +32,8 @@ export interface MonitorOptions {
   readonly passwords?: Passwords | undefined
   /** The TLS identity. By default, connections are unencrypted. */
   readonly tls?: TlsIdentity | undefined
+  /** Accepts only this process's user and root. It is meant for a server without passwords. */
+  readonly isPrivate?: boolean
   readonly log: (level: 'info' | 'warn' | 'error', text: string) => void
 }
 
@@ -141,13 +144,10 @@ export async function startMonitor(options: MonitorOptions): Promise<Monitor> {
       else send(response, 500, 'Internal error. See the server log for the cause.\n')
     }
   }
-  server.on('request', (request, response) => {
-    const refused = refusal(request, options)
-    if (refused !== undefined || passwords === undefined) return respond(refused, request, response)
-    const verdict = passwordVerdict(request, passwords)
-    if (verdict instanceof Promise) {
-      void verdict.then((is) => respond(loginRefusals[is], request, response))
-    } else respond(loginRefusals[verdict], request, response)
+  const isOwnUser = options.isPrivate ? ownUserCheck(bound.port, (text) => log('warn', text)) : undefined
+  server.on('request', async (request, response) => {
+    const refused = refusal(request, options) ?? (await clientRefusal(request, passwords, isOwnUser))
+    if (!response.destroyed) respond(refused, request, response)
   })
   server.on('error', (error) => log('error', `http: ${error.message}`))
   return {
@@ -218,6 +218,16 @@ const loginRefusals: Readonly<Record<Verdict, Refusal | undefined>> = {
     text: 'There were too many wrong passwords from this address. Try again in a few seconds.\n',
     headers: { 'Retry-After': '5' },
   },
+}
+
+async function clientRefusal(
+  request: IncomingMessage,
+  passwords: Passwords | undefined,
+  isOwnUser: OwnUserCheck | undefined,
+): Promise<Refusal | undefined> {
+  if (passwords !== undefined) return loginRefusals[await passwordVerdict(request, passwords)]
+  if (isOwnUser === undefined || (await isOwnUser(request.socket))) return undefined
+  return { status: 403, text: `Forbidden: ${strangerRefusal('--http-unprotected')}.\n` }
 }
 
 /** A request without a password does not count as a failed attempt, because that is how a browser starts. */

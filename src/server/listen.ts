@@ -51,15 +51,27 @@ function stop(server: Server): Promise<void> {
 /** Operating systems reject or truncate longer socket paths. */
 const socketBytesMax = 103
 
-export async function listenOnSocket(path: string): Promise<Server> {
+/** Only this user and root can connect to a private socket. The umask decides for any other. */
+export async function listenOnSocket(path: string, isPrivate = false): Promise<Server> {
   const bytes = Buffer.byteLength(path)
   if (bytes === 0 || bytes > socketBytesMax || path.includes('\0')) {
     const reason = `the path of a socket must have 1 to ${socketBytesMax} bytes, got ${bytes}`
     throw new RingspunError('option-invalid', reason, { limit: socketBytesMax })
   }
   const server = createServer({ allowHalfOpen: true })
-  await listening(() => server.listen(path), path, { socket: path })
+  const start = () => server.listen(path)
+  await listening(isPrivate ? () => withPrivateFiles(start) : start, path, { socket: path })
   return server
+}
+
+/** Changing the socket's mode afterwards would leave a moment in which anyone can connect. */
+function withPrivateFiles<T>(create: () => T): T {
+  const umask = process.umask(0o077)
+  try {
+    return create()
+  } finally {
+    process.umask(umask)
+  }
 }
 
 /**

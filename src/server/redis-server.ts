@@ -22,6 +22,7 @@ import { Connection } from './connection.js'
 import { type ConnectionLimits, connectionLimits, SizeEstimate } from './connection-limits.js'
 import { CursorTable } from './cursors.js'
 import { failAfterClosing, listen, listenOnSocket } from './listen.js'
+import { type OwnUserCheck, ownUserCheck, strangerRefusal } from './own-user.js'
 import type { Passwords } from './passwords.js'
 import { ReadAheadBudget } from './read-ahead.js'
 import { ReplyBudget } from './reply-budget.js'
@@ -42,6 +43,10 @@ export interface RedisServerOptions {
   readonly passwords?: Passwords | undefined
   /** The TLS identity. By default, connections are unencrypted. */
   readonly tls?: TlsIdentity | undefined
+  /** Makes the port accept only this process's user and root. Defaults to false. */
+  readonly isPortPrivate?: boolean
+  /** The same for the Unix socket. This requires the main thread. Defaults to false. */
+  readonly isSocketPrivate?: boolean
   /** Connections beyond this number get an error and are closed. Defaults to 1,024. */
   readonly connectionsMax?: number
   /** Allows RS.FAULT. Defaults to false. */
@@ -103,18 +108,19 @@ export function takeConnections(
   const room = new RequestRoom(bounds.unfinishedBytesMax)
   const budget = new ReplyBudget(bounds.replyBytesTotalMax)
   const readAhead = new ReadAheadBudget(bounds.readAheadBytesMax)
+  const shared = { writer, limits: bounds, room, budget, readAhead }
   let lastId = 0
 
   const take = (socket: Socket) => {
     if (connections.size >= state.settings.connectionsMax) {
       state.statistics.connectionsRejected++
-      reject(socket)
+      reject(socket, 'ERR max number of clients reached')
       return
     }
     state.statistics.connections++
     socket.allowHalfOpen = true
     const session = makeSession(++lastId, socket, state, options.socket)
-    const connection = new Connection(socket, session, { writer, limits: bounds, room, budget, readAhead })
+    const connection = new Connection(socket, session, shared)
     sessions.set(session.id, session)
     connections.set(session.id, connection)
     socket.on('close', () => {
@@ -144,10 +150,12 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
   // Create the default bucket, so that its properties exist before the first request.
   openNamed(options.cluster, 'default', {})
   const servers: Server[] = []
+  const isOwnUser = options.isPortPrivate ? ownUserCheck(port, (text) => state.log('warn', text)) : undefined
   const serve = (listening: Server) => {
     servers.push(listening)
-    const isByTls = tls !== undefined && listening === server
-    listening.on(isByTls ? 'secureConnection' : 'connection', connections.take)
+    const isPort = listening === server
+    const take = isPort && isOwnUser ? takeOwnUser(isOwnUser, server, connections) : connections.take
+    listening.on(isPort && tls !== undefined ? 'secureConnection' : 'connection', take)
     listening.on('error', (failure) => state.log('error', `redis: ${failure.message}`))
   }
   if (tls !== undefined) limitHandshakes(server, state)
@@ -159,12 +167,30 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
     return closed
   }
   if (options.socket !== undefined)
-    await listenOnSocket(options.socket).then(serve, failAfterClosing({ close }))
+    await listenOnSocket(options.socket, options.isSocketPrivate).then(serve, failAfterClosing({ close }))
   return {
     ...{ host, port, socket: options.socket, statistics: state.statistics, close },
     get connections() {
       return connections.open.size
     },
+  }
+}
+
+/** Returns a connection handler that parses nothing before it knows the client's user. */
+function takeOwnUser(isOwnUser: OwnUserCheck, server: Server, { take, state }: RedisConnections) {
+  return async (socket: Socket): Promise<void> => {
+    const address = `${socket.remoteAddress}:${socket.remotePort}`
+    socket.allowHalfOpen = true
+    socket.on('error', () => {})
+    const isAllowed = await isOwnUser(socket)
+    // `Connection` would wait forever for an event that has already been emitted.
+    if (socket.destroyed || socket.readableEnded || !server.listening) return void socket.destroy()
+    if (isAllowed) return take(socket)
+    const reason = strangerRefusal('--unprotected')
+    state.warnings.warn(
+      `redis: refused ${address}, which is another user or has already disconnected: ${reason}`,
+    )
+    reject(socket, `DENIED ${reason}`)
   }
 }
 
@@ -327,9 +353,9 @@ function makeSession(id: number, socket: Socket, server: ServerState, path: stri
   }
 }
 
-function reject(socket: Socket): void {
+function reject(socket: Socket, text: string): void {
   socket.on('error', () => {})
-  socket.end('-ERR max number of clients reached\r\n', () => socket.destroy())
+  socket.end(`-${text}\r\n`, () => socket.destroy())
 }
 
 function closeGracefully(

@@ -32,7 +32,7 @@ export interface Access {
 
 const pollEveryMs: Millis = 5_000
 
-/** Without any of these options, every client has full access. */
+/** Without any of these options, protection.ts decides who has access. */
 export function readAccess(given: Arguments, log: Log): Access {
   const path = (name: string) => (given[name] === undefined ? undefined : String(given[name]))
   const [passwordFile, cert, key, ca] = ['password-file', 'tls-cert', 'tls-key', 'tls-ca'].map(path)

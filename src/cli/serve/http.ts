@@ -5,6 +5,7 @@ import type { Monitor } from '../../monitor/http-server.js'
 import type { MonitorSource } from '../../monitor/source.js'
 import { type Arguments, integerOption, type Option, UsageError } from '../terminal/arguments.js'
 import type { Access } from './access.js'
+import { authenticates, isExposed } from './protection.js'
 
 export const httpOptions: readonly Option[] = [
   {
@@ -59,21 +60,17 @@ function areDistinct(host: string, other: string): boolean {
   return !isTaken(other)
 }
 
-export function isLoopback(host: string): boolean {
-  return ['127.0.0.1', '::1', 'localhost'].includes(host)
-}
-
 /** Starts the HTTP server, if one was requested. Only commands that have password options pass `access`. */
 export async function openMonitor(
   http: Http | undefined,
   source: MonitorSource,
   log: (level: 'info' | 'warn' | 'error', text: string) => void,
-  access?: Access,
+  access?: Access & { readonly isPrivate: boolean },
 ): Promise<Monitor | undefined> {
   if (http === undefined) return undefined
   const { host } = http
-  const { passwords, tls } = access ?? {}
-  if (!isLoopback(host) && passwords === undefined && tls?.needsClientCertificates !== true) {
+  const { passwords, tls, isPrivate = false } = access ?? {}
+  if (!authenticates({ passwords, tls }) && (await isExposed(host))) {
     const remedy = access === undefined ? '' : '. Set --password-file'
     log(
       'warn',
@@ -82,7 +79,7 @@ export async function openMonitor(
   }
   // The module is loaded on demand, because most servers do not need it and start faster without it.
   const { startMonitor } = await import('../../monitor/http-server.js')
-  const monitor = await startMonitor({ ...http, passwords, tls, source, log })
+  const monitor = await startMonitor({ ...http, passwords, tls, isPrivate, source, log })
   const shown = monitor.host.includes(':') ? `[${monitor.host}]` : monitor.host
   log('info', `the dashboard is at ${tls === undefined ? 'http' : 'https'}://${shown}:${monitor.port}/`)
   return monitor

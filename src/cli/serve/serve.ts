@@ -29,7 +29,15 @@ import { onStopSignal } from '../terminal/signals.js'
 import { type Access, accessOptions, readAccess } from './access.js'
 import { awaitAddresses, nameOf } from './addresses.js'
 import { fewerConnections } from './file-limit.js'
-import { httpOptions, isLoopback, openMonitor, readHttp } from './http.js'
+import { httpOptions, openMonitor, readHttp } from './http.js'
+import {
+  authenticates,
+  isExposed,
+  placeOf,
+  protectionOptions,
+  readProtection,
+  refuseIfExposed,
+} from './protection.js'
 
 const options: readonly Option[] = [
   { name: 'dir', value: 'DIR', help: 'data directory, created if it does not exist', default: './data' },
@@ -103,6 +111,7 @@ const options: readonly Option[] = [
   ...accessOptions,
   ...httpOptions,
   { name: 'http-keys', help: 'show keys and values in the dashboard; requires --password-file' },
+  ...protectionOptions,
   { name: 'faults', help: 'allow RS.FAULT, which kills, stalls, wipes and isolates nodes' },
   { name: 'quiet', help: 'log warnings and errors only' },
   { name: 'help', help: 'show this help' },
@@ -112,6 +121,7 @@ const help = `Usage: ringspun serve [OPTIONS]
 
 Runs a cluster of K nodes in this process and serves it over the Redis protocol (RESP2 and RESP3).
 Programs on this machine can use the same cluster with Cluster.open({ dir: DIR, shared: true }).
+Without a password, it listens only on loopback, and on Linux it accepts only its own user and root.
 When the server is ready, it prints one line:
   ringspun ready resp=HOST:PORT nodes=K pid=PID [socket=PATH] [http=HOST:PORT]
 
@@ -164,14 +174,17 @@ function clusterOptions(args: readonly string[]) {
   const showsKeys = given['http-keys'] === true
   if (showsKeys && (given['http'] === undefined || given['password-file'] === undefined))
     throw new UsageError('--http-keys needs --http PORT and --password-file FILE')
+  const http = readHttp(given, { host, port })
+  const access = readAccess(given, cluster.log as Log)
   return {
     cluster,
     host,
     port,
     socket,
-    http: readHttp(given, { host, port }),
+    http,
     showsKeys,
-    access: readAccess(given, cluster.log as Log),
+    access,
+    protection: readProtection(given, access),
     faults: given['faults'] === true,
   }
 }
@@ -186,10 +199,11 @@ function logTo(quiet: boolean): Log {
 }
 
 /** Warns if the server is reachable from other machines but has no password or no TLS. */
-function warnIfExposed(host: string, { passwords, tls }: Access, log: Log): void {
-  if (isLoopback(host)) return
-  const where = host === '' ? 'all addresses of this machine' : host
-  if (passwords === undefined && tls?.needsClientCertificates !== true) {
+async function warnIfExposed(host: string, access: Access, log: Log): Promise<void> {
+  if (!(await isExposed(host))) return
+  const { tls } = access
+  const where = placeOf(host)
+  if (!authenticates(access)) {
     const remedy = tls === undefined ? '--password-file, --tls-cert and --tls-key' : '--password-file'
     log(
       'warn',
@@ -210,12 +224,25 @@ const lostDirectoryLingerMs = 1_000
 const outputDrainMsMax = 1_000
 
 async function serveUntilSignal(args: readonly string[]): Promise<number> {
-  const { cluster: settings, host, port, socket, http, showsKeys, access, faults } = clusterOptions(args)
+  const {
+    cluster: settings,
+    host,
+    port,
+    socket,
+    http,
+    showsKeys,
+    access,
+    faults,
+    protection,
+  } = clusterOptions(args)
   const { log } = settings
-  warnIfExposed(host, access, log)
   // The handlers are installed before the nodes start, so that an early signal also shuts them down
   // gracefully.
   const signal = new Promise<string>((resolve) => onStopSignal(resolve))
+  const { isHttpPrivate, ...privacy } = protection
+  if (privacy.isPortPrivate) await refuseIfExposed(host, '--unprotected')
+  else await warnIfExposed(host, access, log)
+  if (isHttpPrivate && http !== undefined) await refuseIfExposed(http.host, '--http-unprotected')
   const onSocket = socket === undefined ? undefined : { socket }
   // The addresses are tested before the data directory is created, so that a conflict leaves no new
   // directory.
@@ -236,6 +263,7 @@ async function serveUntilSignal(args: readonly string[]): Promise<number> {
     ...onSocket,
     ...(connectionsMax !== undefined && { connectionsMax }),
     ...access,
+    ...privacy,
     faults,
     openMetrics: () => {
       const source = new ClusterSource(title, cluster, () => countsOf(server))
@@ -245,7 +273,9 @@ async function serveUntilSignal(args: readonly string[]): Promise<number> {
   }).catch(failAfterClosing(served))
   const title = `ringspun serve, ${server.host}:${server.port}`
   const source = new ClusterSource(title, cluster, () => countsOf(server), showsKeys)
-  const monitor = await openMonitor(http, source, log, access).catch(failAfterClosing(server, served))
+  const monitor = await openMonitor(http, source, log, { ...access, isPrivate: isHttpPrivate }).catch(
+    failAfterClosing(server, served),
+  )
   const bound = [onSocket, { host, port: server.port }, monitor].filter((address) => address !== undefined)
   served.setAddresses(bound.map(nameOf))
   const { nodes } = cluster.options
