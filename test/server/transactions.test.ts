@@ -1,7 +1,7 @@
 // Tests MULTI and EXEC on the fake cluster, which can delay or fail operations. It covers the order of
 // effects, what other clients see, and that an aborted transaction has changed nothing.
 
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { RingspunError } from '../../dist/base/errors.js'
 import { limits } from '../../dist/base/limits.js'
 import { Client, request, startServer } from './harness.js'
@@ -12,7 +12,7 @@ const abort = '-EXECABORT Transaction discarded because of previous errors.\r\n'
 const pipeline = (...lines: readonly string[]): Buffer =>
   Buffer.concat(lines.map((line) => request(...line.split(' '))))
 
-test('commands on different keys run concurrently, and other clients see intermediate states', async () => {
+test('commands on different keys run concurrently, and other clients see only the result', async () => {
   const { server, cluster } = await startServer()
   const client = await Client.open(server)
   const other = await Client.open(server)
@@ -21,9 +21,10 @@ test('commands on different keys run concurrently, and other clients see interme
     operation === 'put' && key === 'b' ? new Promise((resolve) => (release = resolve)) : undefined
   const lines = ['SET a 0', 'MULTI', 'SET a 1', 'SET b 1', 'GET b', 'SET c 1', 'EXEC', 'GET c']
   const answered = client.ask(pipeline(...lines))
-  while ((await other.command('GET', 'c')) === '$-1\r\n') await other.command('PING')
-  expect(await other.command('MGET', 'a', 'b', 'c')).toBe('*3\r\n$1\r\n1\r\n$-1\r\n$1\r\n1\r\n')
+  await vi.waitFor(() => expect(cluster.history).toContain('put c'))
+  const seen = other.command('MGET', 'a', 'b', 'c')
   release()
+  expect(await seen).toBe(`*3\r\n${'$1\r\n1\r\n'.repeat(3)}`)
   expect(await answered).toBe(
     `+OK\r\n+OK\r\n${'+QUEUED\r\n'.repeat(4)}*4\r\n+OK\r\n+OK\r\n$1\r\n1\r\n+OK\r\n$1\r\n1\r\n`,
   )
