@@ -42,6 +42,8 @@ export interface ConnectionLimits {
    * so that holders which do not read are disconnected first.
    */
   readonly deniedSecondsMax: number
+  /** The same while other commands wait for its keys. Their connections may hold that memory. */
+  readonly deniedSecondsMaxAwaited: number
   /** If more bytes of pub/sub messages are waiting, the client is disconnected immediately. */
   readonly pushBytesMax: number
   /**
@@ -79,6 +81,7 @@ export const connectionLimits: ConnectionLimits = {
   readAheadBytesMax: 128 * MiB,
   readAheadStallSecondsMax: 30,
   deniedSecondsMax: 40,
+  deniedSecondsMaxAwaited: 5,
   pushBytesMax: 32 * MiB,
   requestMsMax: 60_000,
   requestBytesPerSecond: 64 * 1024,

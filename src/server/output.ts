@@ -79,6 +79,10 @@ export class Output implements ReplyAccount {
     return this.budget.isTightFor(this)
   }
 
+  get hasWaitingDrafts(): boolean {
+    return this.waitingDrafts.length > 0
+  }
+
   get isExhausted(): boolean {
     return this.budget.isExhausted
   }
@@ -226,11 +230,13 @@ export class Output implements ReplyAccount {
   /**
    * Called once a second, after `isStuck`. Returns true if the connection has only waited for memory that
    * others hold, either for its input or for its next reply. A wait in a queue that advances does not count.
+   * If other commands wait for the connection's keys (`isAwaited`), the wait of any of its replies counts.
    */
-  isDenied(isInputDenied: boolean): boolean {
+  isDenied(isInputDenied: boolean, isAwaited: boolean): boolean {
     const advances = this.grants + this.budget.repayments
     const hasQueueAdvanced = advances !== this.lastAdvances
     this.lastAdvances = advances
+    if (isAwaited) return !hasQueueAdvanced
     if (this.unsentBytes > 0) return isInputDenied && this.progress.idleSeconds > 0
     return !hasQueueAdvanced && this.waitingDrafts.some(({ isOldest }) => isOldest())
   }

@@ -21,6 +21,7 @@ import { commandTable } from './commands/table.js'
 import { Connection } from './connection.js'
 import { type ConnectionLimits, connectionLimits, SizeEstimate } from './connection-limits.js'
 import { CursorTable } from './cursors.js'
+import { Isolation } from './isolation.js'
 import { failAfterClosing, listen, listenOnSocket } from './listen.js'
 import { type OwnUserCheck, ownUserCheck, strangerRefusal } from './own-user.js'
 import type { Passwords } from './passwords.js'
@@ -108,7 +109,7 @@ export function takeConnections(
   const room = new RequestRoom(bounds.unfinishedBytesMax)
   const budget = new ReplyBudget(bounds.replyBytesTotalMax)
   const readAhead = new ReadAheadBudget(bounds.readAheadBytesMax)
-  const shared = { writer, limits: bounds, room, budget, readAhead }
+  const shared = { writer, limits: bounds, room, budget, readAhead, isolation: new Isolation() }
   let lastId = 0
 
   const take = (socket: Socket) => {

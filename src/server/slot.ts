@@ -1,14 +1,16 @@
-// One connection's requests in flight, as a linked queue of slots in request order. Slots and their two
+// One connection's requests in flight, as a linked queue of slots in request order. Slots and their
 // callbacks are pooled, so a request in a long pipeline allocates no closure.
 //
 // Invariant: a slot is settled exactly once, and is reused only after it is done.
 
 import type { Command } from './commands/command.js'
+import type { Claim, Part } from './isolation.js'
 import type { Lane, Ticket } from './key-order.js'
+import { type LockMode, lockModes } from './lock-modes.js'
 import type { Reply } from './resp/reply.js'
 import type { WriteGroup } from './write-barrier.js'
 
-export class RequestSlot implements Ticket<RequestSlot> {
+export class RequestSlot implements Ticket<RequestSlot>, Claim {
   next: RequestSlot | undefined
   args: readonly Buffer[] = []
   command: Command | undefined
@@ -21,22 +23,31 @@ export class RequestSlot implements Ticket<RequestSlot> {
   isPostponed = false
   /** True if the client has turned off the reply (CLIENT REPLY). */
   silent = false
-  write = false
+  mode: LockMode = lockModes.read
   blockedOn = 0
   lane: Lane<RequestSlot> | undefined
   moreLanes: Lane<RequestSlot>[] | undefined
   /** Set while the command is an unfinished write. */
   group: WriteGroup<RequestSlot> | undefined
+  keyMode: LockMode | undefined
+  database = 0
+  deferredAt = -1
+  parts: Part[] | undefined
+  readonly start: () => void
   readonly resolve: (reply: Reply) => void
   readonly reject: (failure: unknown) => void
 
-  constructor(
-    resolve: (slot: RequestSlot, reply: Reply) => void,
-    reject: (slot: RequestSlot, failure: unknown) => void,
-  ) {
+  constructor({ start, resolve, reject }: SlotHandlers) {
+    this.start = () => start(this)
     this.resolve = (reply) => resolve(this, reply)
     this.reject = (failure) => reject(this, failure)
   }
+}
+
+interface SlotHandlers {
+  readonly start: (slot: RequestSlot) => void
+  readonly resolve: (slot: RequestSlot, reply: Reply) => void
+  readonly reject: (slot: RequestSlot, failure: unknown) => void
 }
 
 /** The maximum number of unused slots to keep. */
@@ -52,14 +63,11 @@ export class SlotQueue {
   private spare: RequestSlot | undefined
   private spareCount = 0
 
-  constructor(
-    private readonly resolve: (slot: RequestSlot, reply: Reply) => void,
-    private readonly reject: (slot: RequestSlot, failure: unknown) => void,
-  ) {}
+  constructor(private readonly handlers: SlotHandlers) {}
 
   push(args: readonly Buffer[]): RequestSlot {
     let slot = this.spare
-    if (slot === undefined) slot = new RequestSlot(this.resolve, this.reject)
+    if (slot === undefined) slot = new RequestSlot(this.handlers)
     else {
       this.spare = slot.next
       this.spareCount--
@@ -90,7 +98,6 @@ export class SlotQueue {
     slot.started = false
     slot.done = false
     slot.silent = false
-    slot.write = false
     slot.blockedOn = 0
     slot.next = this.spare
     this.spare = slot

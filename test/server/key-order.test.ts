@@ -1,9 +1,10 @@
 // Compares the per-key ordering of commands with a simple reference model. A command may run when no earlier
-// unfinished command shares a key with it, unless both only read.
+// unfinished command shares a key with it in a conflicting mode.
 
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { KeyOrder, type Lane, type Ticket } from '../../dist/server/key-order.js'
+import { conflictsOf, type LockMode, lockModes } from '../../dist/server/lock-modes.js'
 import { runs } from '../support/runs.js'
 
 class TestTicket implements Ticket<TestTicket> {
@@ -11,16 +12,16 @@ class TestTicket implements Ticket<TestTicket> {
   lane: Lane<TestTicket> | undefined
   moreLanes: Lane<TestTicket>[] | undefined
   readonly keys: readonly string[]
-  readonly write: boolean
-  constructor(keys: readonly string[], write: boolean) {
+  readonly mode: LockMode
+  constructor(keys: readonly string[], mode: LockMode) {
     this.keys = keys
-    this.write = write
+    this.mode = mode
   }
 }
 
 const command = fc.record({
   keys: fc.array(fc.constantFrom('a', 'b', 'c', 'd'), { minLength: 1, maxLength: 4 }),
-  write: fc.boolean(),
+  mode: fc.constantFrom(...Object.values(lockModes)),
 })
 
 test('the runnable commands match the model after every step, and all commands eventually run', () => {
@@ -33,7 +34,9 @@ test('the runnable commands match the model after every step, and all commands e
         open
           .slice(0, open.indexOf(ticket))
           .every(
-            (other) => !(other.write || ticket.write) || !other.keys.some((key) => ticket.keys.includes(key)),
+            (other) =>
+              (conflictsOf(other.mode) & (1 << ticket.mode)) === 0 ||
+              !other.keys.some((key) => ticket.keys.includes(key)),
           )
       const finishOne = (): void => {
         const list = [...running]
@@ -45,8 +48,8 @@ test('the runnable commands match the model after every step, and all commands e
         for (const next of ready) running.add(next)
         expect(new Set(open.filter(free))).toEqual(running)
       }
-      for (const { keys, write } of commands) {
-        const ticket = new TestTicket(keys, write)
+      for (const { keys, mode } of commands) {
+        const ticket = new TestTicket(keys, mode)
         open.push(ticket)
         for (const key of keys) order.enter(ticket, key.charCodeAt(0))
         expect(ticket.blockedOn === 0).toBe(free(ticket))

@@ -11,7 +11,7 @@
 import { RingspunError } from '../../base/errors.js'
 import { wall } from '../../runtime/threads/clock.js'
 import { CommandWindow, connectionLimits } from '../connection-limits.js'
-import { KeyOrder, laneOf, type Ticket } from '../key-order.js'
+import { KeyOrder, laneOf, pipelineModeOf, type Ticket } from '../key-order.js'
 import { error, isError, type Reply, replyBytes } from '../resp/reply.js'
 import type { QueuedCommand, ReplyDraft, Session } from './command.js'
 import { CommandError, failureReply, failureText } from './errors.js'
@@ -118,8 +118,8 @@ class Batch {
     const at = this.next++
     const queued = this.queued[at] as QueuedCommand
     const { command, args } = queued
-    const write = command.order === 'write'
-    const running: Running = { queued, at, write, blockedOn: 0, lane: undefined, moreLanes: undefined }
+    const mode = pipelineModeOf(command)
+    const running: Running = { queued, at, mode, blockedOn: 0, lane: undefined, moreLanes: undefined }
     this.open++
     this.window.requestBytes += queued.requestBytes
     this.isAlone = this.mustRunAlone(queued)

@@ -156,8 +156,8 @@ export const keyspaceCommands: readonly Command[] = [
 // EXPIRE, TTL, PERSIST and their variants. Changing the expiry writes a new version, so a repair cannot
 // resurrect an expired value.
 //
-// NX, XX, GT, LT and PERSIST read the key and then write it. If another connection writes in between, the
-// later write wins. As in Redis, an expiry time in the past deletes the key.
+// NX, XX, GT, LT and PERSIST read the key and then write it. They lock it against other connections
+// (command-locks.ts). As in Redis, an expiry time in the past deletes the key.
 
 interface Conditions {
   nx: boolean

@@ -148,7 +148,7 @@ const keyed = { keys: [2, 2, 1], bucketAt: 1 } as const
 
 export const ringspunCommands: readonly Command[] = [
   { name: 'rs.get', arity: -3, order: 'read', flags: ['readonly'], ...keyed, run: get },
-  { name: 'rs.range', arity: -2, order: 'alone', flags: ['readonly'], run: range },
+  { name: 'rs.range', arity: -2, order: 'alone', flags: ['readonly'], bucketAt: 1, run: range },
   { name: 'rs.put', arity: -4, order: 'write', flags: ['write'], ...keyed, run: put },
   { name: 'rs.del', arity: -3, order: 'write', flags: ['write'], ...keyed, run: remove },
   { name: 'rs.bucket', arity: -2, order: 'alone', flags: ['admin'], run: bucket },

@@ -1,5 +1,5 @@
 // Set commands. A set is a CRDT under one key, in which an addition wins over a concurrent removal on another
-// node. Commands that combine several sets read each of them at a different time.
+// node. Commands that combine several sets lock them all against other connections.
 
 import { globMatches } from '../../base/glob.js'
 import { operation } from '../../core/crdt/operation.js'

@@ -54,7 +54,7 @@ export function unlessConditionFailed(reply: Reply): (failure: unknown) => Reply
 
 /**
  * Runs a write that returns the previous value, unless the key has another type. The type is checked by an
- * earlier read, so the write still applies to a hash or set that another client creates in between.
+ * earlier read, so the write still applies to a hash or set that a library client creates in between.
  */
 async function ifString({ bucket }: Session, key: Buffer, write: () => Promise<Reply>): Promise<Reply> {
   const [value] = (bucket.getSync(key) ?? (await bucket.get(key))).values

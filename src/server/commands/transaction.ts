@@ -1,5 +1,5 @@
-// MULTI, EXEC, DISCARD and WATCH. The queued commands form a batch (batch.ts), not a database transaction:
-// other clients see intermediate states, and nothing is rolled back.
+// MULTI, EXEC, DISCARD and WATCH. The queued commands form a batch (batch.ts), which is isolated from other
+// connections (isolation.ts). Library clients can see its intermediate states, and nothing is rolled back.
 //
 // Invariant: a batch that fails as a whole has changed nothing. Invalid arguments are therefore rejected when
 // a command is queued.
