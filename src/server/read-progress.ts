@@ -22,8 +22,8 @@ export class ReadProgress {
   }
 
   /**
-   * Called once a second. Asking the kernel is expensive, so it happens when the writes stall, and then only
-   * while `isNeeded`. `idleSeconds` may be too high otherwise.
+   * Called once a second. The kernel lists all sockets of the host, so it is asked only while `isNeeded`.
+   * `idleSeconds` may be too high otherwise, and starts over with the first answer.
    */
   check(hasUnsent: boolean, isNeeded: boolean, queues: SendQueues): void {
     const before = this.kernelBytes
@@ -31,7 +31,7 @@ export class ReadProgress {
     this.hasWritten = false
     this.stalledSeconds = isStalled ? this.stalledSeconds + 1 : 0
     if (!isStalled) this.kernelBytes = undefined
-    else if (isNeeded || before === undefined) this.kernelBytes = queues.bytesOf(this.socket) ?? before
+    else if (isNeeded) this.kernelBytes = queues.bytesOf(this.socket) ?? before
     this.idleSeconds = isStalled && this.kernelBytes === before ? this.idleSeconds + 1 : 0
   }
 }

@@ -14,7 +14,7 @@ import { isWindows } from '../support/platform.js'
 const never = new Promise(() => {})
 
 /** Takes a port, and listens in a directory as a process that reports these addresses. */
-async function start(releasing: (port: number) => number[] | undefined) {
+async function start(releasing: (port: number) => number[] | undefined | 'silent') {
   const dir = mkdtempSync(join(tmpdir(), 'ringspun-'))
   const folder = join(dir, 'processes')
   mkdirSync(folder)
@@ -23,7 +23,8 @@ async function start(releasing: (port: number) => number[] | undefined) {
   const { port } = taken.address() as AddressInfo
   const holder = createServer((socket) => {
     socket.on('error', () => {}).resume()
-    socket.end(lineOf({ state: 'open', releasing: releasing(port) }))
+    const answer = releasing(port)
+    if (answer !== 'silent') socket.end(lineOf({ state: 'open', releasing: answer }))
   })
   await once(holder.listen(join(folder, 'socket')), 'listening')
   onTestFinished(() => {
@@ -37,7 +38,7 @@ async function start(releasing: (port: number) => number[] | undefined) {
       lines.push(text)
       taken.close()
     })
-  return { folder, lines, wait }
+  return { dir, port, taken, folder, lines, wait }
 }
 
 describe.skipIf(isWindows)('an address that is in use', () => {
@@ -59,6 +60,23 @@ describe.skipIf(isWindows)('an address that is in use', () => {
   ])('is refused at once if the server of the directory %s', async (_, releasing) => {
     const { wait } = await start(releasing)
     await expect(wait()).rejects.toMatchObject({ code: 'address-in-use' })
+  })
+
+  test('is refused promptly if the server of the directory is suspended', async () => {
+    const { wait } = await start(() => 'silent')
+    const startedAt = performance.now()
+    await expect(wait()).rejects.toMatchObject({ code: 'address-in-use' })
+    expect(performance.now() - startedAt).toBeLessThan(5_000)
+  })
+
+  test('is still awaited if its closing server falls silent', async () => {
+    let questions = 0
+    const { dir, port, taken } = await start((own) => {
+      if (++questions === 3) taken.close()
+      return questions === 2 ? 'silent' : [own]
+    })
+    expect(await awaitAddresses(dir, [{ host: '127.0.0.1', port }], never, () => {})).toBe(true)
+    expect(questions).toBe(3)
   })
 
   test('is awaited while a server of an earlier release has a standby loading', async () => {

@@ -38,6 +38,15 @@ test('a client that reads only after it has sent everything gets all replies in 
   expect(lines).toEqual([])
 })
 
+test("the kernel's table of sockets is read only while a limit depends on it", () => {
+  const queues = { bytesOf: vi.fn(() => 7) }
+  const progress = new ReadProgress({} as never)
+  for (let second = 0; second < 10; second++) progress.check(true, false, queues as never)
+  expect(queues.bytesOf).not.toHaveBeenCalled()
+  for (let second = 0; second < 3; second++) progress.check(true, true, queues as never)
+  expect(progress.idleSeconds).toBe(2)
+})
+
 test('a pipeline beyond the budget is disconnected with a reason, and its memory is returned', async () => {
   const push = vi.spyOn(ReadAhead.prototype, 'push')
   onTestFinished(() => push.mockRestore())
