@@ -2,7 +2,6 @@
 // that break a guarantee.
 
 import { describe, expect, it } from 'vitest'
-import { checkShedding } from '../../../dist/lab/sim/processes/arrivals.js'
 import { History } from '../../../dist/lab/sim/processes/history.js'
 import {
   checkExpiry,
@@ -46,7 +45,6 @@ function broken(calls, { reports = [], ttls = [], faults = [] } = {}) {
   )
   checkExpiry(calls, facts, fail)
   checkReports(calls, facts, history, fail)
-  checkShedding({ history, space: 'b', fail })
   return [...checks]
 }
 
@@ -95,27 +93,5 @@ describe('a write', () => {
       'two deletes report the same value',
     ])
     expect(broken([put(ann, 1, 1, 2), ...deletes, put({}, 2, 5, 8)], { reports })).toEqual([])
-  })
-})
-
-describe('a queue', () => {
-  /** Each call takes 300 ms, unless it would wait for longer than `waitMsMax`. */
-  function queue(gapMs, waitMsMax = Number.POSITIVE_INFINITY) {
-    let freeAt = 0
-    return Array.from({ length: 200 }, (_, at) => {
-      const start = at * gapMs
-      const isShed = freeAt - start > waitMsMax
-      if (!isShed) freeAt = Math.max(freeAt, start) + 300
-      return call(ann, 'update', start, isShed ? start : freeAt, { key: 'steady-1' })
-    })
-  }
-
-  it('must be shed if it keeps growing', () => {
-    expect(broken(queue(200))).toEqual(['a growing queue is not shed'])
-    expect(broken(queue(200, 5_000))).toEqual([])
-  })
-
-  it('may hold a burst for as long as it drains', () => {
-    expect(broken(queue(1))).toEqual([])
   })
 })

@@ -176,6 +176,13 @@ describe('a call', () => {
     expect(broken([change], faults)).toEqual(['a call waits for nodes that hang'])
   })
 
+  it('must not be shed because its key has steady arrivals, unless it has a fixed deadline', () => {
+    const arrivals = [fault('overload', 0, 40_000)]
+    const calls = [set(ann, 1, 10, 20, failure('overloaded'))]
+    expect(broken(calls, arrivals)).toEqual(['a call fails without a reason'])
+    expect(broken(calls, arrivals, { timeout: 2_000 })).toEqual([])
+  })
+
   it('may fail beside a severe fault, but not beside a mild one', () => {
     const calls = [set(ann, 1, 10, 20, failure('overloaded'))]
     expect(broken(calls, [fault('pause-nodes', 0, 6_000)])).toEqual([])

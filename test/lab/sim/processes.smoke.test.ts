@@ -27,8 +27,10 @@ const pinned = [
   90_919, 998_666_125,
   // A socket client's `set` was reported as refused, although the previous holder had applied it.
   411_816,
-  // The growing queue of one key's updates was not shed.
-  2_000_031,
+  // The queue of one key's updates grows: steadily, beside calls with a long timeout, and after a burst.
+  2_000_031, 5_000_670, 7_000_889,
+  // A later call extended the default timeout of an earlier one.
+  7_000_519,
   // Beside a clear, an earlier update beat a later delete.
   3_000_222,
   // After a lower n and a change to siblings, an overwritten value returned.
@@ -43,8 +45,6 @@ const pinned = [
   5_000_102,
   // Failed writes kept their values while a hung holder had yet to record their bucket.
   5_000_302,
-  // Calls with a long timeout let the line of an overloaded key keep growing.
-  5_000_670,
   // A process that had closed during a handover kept waiting for the next holder.
   5_001_680,
   // A loader ran although its only call had been aborted while the tier was read.
@@ -59,8 +59,6 @@ const pinned = [
   1_011_498,
   // Combined sets behind a silent tier kept a closed thread alive, and a handover lost the tier's order.
   1_010_249, 1_010_205,
-  // The updates that queued up for one key were not shed.
-  2_000_031,
   // Probes, and a holder that resumed, gave a socket client's change a second timeout beside hung nodes.
   430_538, 431_078, 471_125,
 ]

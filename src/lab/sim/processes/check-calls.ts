@@ -36,7 +36,7 @@ export function checkCalls(history: History, plan: Plan, fail: Fail): void {
     if (!isErrorCode(error.code ?? ''))
       fail('an error has no documented code', describe(call), `${error.stack}`)
     else if (givesUpEarly(call)) fail('a call gives up before its deadline', call, error.message)
-    else if (!isExcused(call, history)) fail('a call fails without a reason', call, error.message)
+    else if (!isExcused(call, history, plan)) fail('a call fails without a reason', call, error.message)
   }
 }
 
@@ -110,13 +110,16 @@ function outlastsHang(call: Call, history: History, successes: readonly Call[]):
   })
 }
 
-function isExcused(call: Call, history: History): boolean {
+function isExcused(call: Call, history: History, plan: Plan): boolean {
   const { client, startedAt, endedAt, error } = call
   // `close` waits for the requests in flight, but not for loaders, locks or the next step of a call.
   if (client.leftAt <= endedAt && (call.boundMs !== undefined || client.leftAt <= startedAt)) return true
   // Nothing promises that a write takes less than the shortest `timeout` of a cluster.
   if (call.timeoutMs !== undefined && call.timeoutMs < slackMs) return true
-  const faults = history.during(startedAt, endedAt)
+  // A key's queue sheds nothing, so steady arrivals explain only conflicts and fixed deadlines.
+  const isFixed = (call.boundMs ?? call.timeoutMs ?? plan.options.timeout) !== undefined
+  const isShed = !isFixed && error?.code === 'overloaded'
+  const faults = history.during(startedAt, endedAt).filter(({ kind }) => !isShed || kind !== 'overload')
   // Another node may take over as decider after a short pause.
   if (error?.code === 'coordinator-lost') return faults.length > 0
   return (

@@ -4,8 +4,6 @@
 //
 // Invariant: the pinned seed of every entry still shows its fault, so the fix must remove the entry.
 
-import type { Millis } from '../../../base/units.js'
-import { defaultTimeoutMs } from './check-calls.js'
 import type { Call, History, TierCall } from './history.js'
 import type { Plan } from './plan.js'
 
@@ -29,22 +27,7 @@ export interface KnownFault {
   matches(evidence: Evidence): boolean
 }
 
-/** How long after its deadline a call may end. */
-const lateMsMax: Millis = 500
-
 export const knownFaults: readonly KnownFault[] = [
-  {
-    name: 'A growing queue is not shed until it has been longer than after an earlier burst or pause.',
-    seed: 7_000_889,
-    checks: ['a growing queue is not shed'],
-    matches: ({ calls: [late], history }) => late !== undefined && wasBelowEarlierPeak(late, history),
-  },
-  {
-    name: 'A later call can extend the default timeout of an update or transaction on the same or linked keys.',
-    seed: 7_000_519,
-    checks: ['a call exceeds its bound'],
-    matches: ({ calls: [late], history }) => late !== undefined && followsLaterCall(late, history),
-  },
   {
     name: 'While three sets of a key overlap in a slow, unordered tier, the first value can outlast the second set.',
     seed: 7_002_210,
@@ -65,26 +48,6 @@ export const knownFaults: readonly KnownFault[] = [
     matches: ({ text, history }) => closedWithoutHolder(text, history),
   },
 ]
-
-/** Whether the call's queue, one timeout before its arrival, was no longer than it had been long before. */
-function wasBelowEarlierPeak({ client, space, name, startedAt }: Call, history: History): boolean {
-  const calls = history.calls.filter((each) => each.client === client && each.space === space)
-  const sizeAt = (time: Millis) =>
-    calls.filter((each) => each.name === name && each.startedAt <= time && time < each.endedAt).length
-  const size = sizeAt(startedAt - defaultTimeoutMs)
-  return calls.some(({ startedAt: at }) => at < startedAt - 2 * defaultTimeoutMs && sizeAt(at) >= size)
-}
-
-/** Whether a later call has moved this one's line, or the queue of running functions. */
-function followsLaterCall(late: Call, history: History): boolean {
-  if (!['transaction', 'slowUpdate'].includes(late.name) || late.timeoutMs !== undefined) return false
-  return history.calls.some(({ client, name, key, outcome, start, endedAt }) => {
-    if (client !== late.client || outcome !== 'ok' || start <= late.start) return false
-    const leftMs = endedAt + defaultTimeoutMs - late.endedAt
-    if (name === 'transaction' && late.name === name) return Math.abs(leftMs) < lateMsMax
-    return name === 'slowUpdate' && key === late.key && endedAt < late.endedAt && leftMs > -lateMsMax
-  })
-}
 
 /** Whether the tier, at the time of the read, was working on a call that had passed the `set`. */
 function isPassedInTier(

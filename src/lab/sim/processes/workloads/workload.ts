@@ -70,7 +70,7 @@ export function isOpen({ leftAt, thread }: Client): boolean {
 /** The prefixes of the usual keys, the keys of bursts, and the keys of steady arrivals. */
 export const keyPrefix = 'key-'
 export const burstPrefix = 'burst-'
-export const steadyPrefix = 'steady-'
+const steadyPrefix = 'steady-'
 /** A call that concerns all keys with a prefix is recorded under that prefix, followed by this. */
 export const anyKey = '*'
 

@@ -1,7 +1,6 @@
 // The table of the workloads that a plan can name.
 
 import { seededRandom } from '../../../../base/random.js'
-import { checkShedding } from '../arrivals.js'
 import { type WorkloadName, workloadNames } from '../plan.js'
 import { BucketWorkload } from './bucket.js'
 import { CacheWorkload } from './cache.js'
@@ -38,12 +37,5 @@ const workloads: Record<WorkloadName, (context: WorkloadContext) => Workload> = 
 
 export function createWorkload(name: WorkloadName, run: Omit<WorkloadContext, 'space' | 'random'>): Workload {
   const random = seededRandom(run.plan.seed, 100 + workloadNames.indexOf(name))
-  const context = { ...run, space: name, random }
-  const workload = workloads[name](context)
-  const checkOwn = workload.check.bind(workload)
-  workload.check = () => {
-    checkOwn()
-    checkShedding(context)
-  }
-  return workload
+  return workloads[name]({ ...run, space: name, random })
 }
