@@ -20,6 +20,7 @@ import type { Get, GetResponse } from '../core/protocol/read.js'
 import type { Level, Put, PutFailed, PutResponse } from '../core/protocol/write.js'
 import type { StoredObject } from '../core/versions/object.js'
 import type { Activity } from './activity.js'
+import type { MutexTicket } from './keyed-mutex.js'
 
 /** The internal buckets, all of which are exact. */
 export const recordsBucket = '@commits'
@@ -90,8 +91,10 @@ export type TransactionResult = 'committed' | 'read' | 'replayed'
 
 /** Limits how many of a thread's transactions run at once. */
 export interface Admission {
-  /** Called if the transaction must first wait for earlier ones on its keys. Rejects if it is refused. */
-  queueBehind(ahead: readonly Admission[]): Promise<never> | undefined
+  /** Called when the transaction has joined the queues of its keys. */
+  join(ticket: MutexTicket): void
+  /** Called when it is first in all of them. Returns false if it could no longer finish in time. */
+  beginTurn(): boolean
   /** Resolves when the transaction may go ahead, or returns undefined if it may do so at once. */
   enter(): Promise<void> | undefined
   /** Called when an attempt has ended with a conflict, which shows that the nodes respond. */

@@ -85,15 +85,14 @@ export class Transaction {
   async run(): Promise<TransactionOutcome> {
     const { transactions, call } = this
     const keys = call.keys()
-    const ticket = transactions.mutex.join(keys, call.admission)
+    const ticket = transactions.mutex.join(keys)
     this.waitlist = transactions.ports.waitlistOf(keys)
     transactions.running++
     let result: TransactionResult | undefined
     try {
-      if (ticket.ready !== undefined) {
-        const refusal = call.admission?.queueBehind(ticket.ahead)
-        await this.wait(refusal ?? ticket.ready, 'earlier transactions on its keys')
-      }
+      call.admission?.join(ticket)
+      if (ticket.ready !== undefined) await this.wait(ticket.ready, 'earlier transactions on its keys')
+      if (call.admission?.beginTurn() === false) throw tooLate()
       const turn = call.admission?.enter()
       if (turn !== undefined) await this.wait(turn, 'its turn')
       const outcome = await this.tryUntilDone()
@@ -361,6 +360,11 @@ class Thrown {
 
 function throwPast(error: unknown): never {
   throw new Thrown(error)
+}
+
+function tooLate(): RingspunError {
+  const reason = 'earlier transactions on its keys left the transaction too little of its timeout (no effect)'
+  return new RingspunError('expired', reason, { tries: 0 })
 }
 
 function inDoubt(error: unknown): RingspunError {

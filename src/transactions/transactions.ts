@@ -2,7 +2,7 @@
 
 import { ExactKeys } from './exact-keys.js'
 import { KeyedMutex } from './keyed-mutex.js'
-import type { Admission, TransactionPorts } from './ports.js'
+import type { TransactionPorts } from './ports.js'
 import { Resolver } from './resolver.js'
 import { Snapshots } from './snapshots.js'
 
@@ -11,7 +11,7 @@ export class Transactions {
   readonly resolver: Resolver
   readonly snapshots: Snapshots
   /** This thread's transactions take turns on their keys, instead of conflicting with each other. */
-  readonly mutex = new KeyedMutex<Admission>()
+  readonly mutex = new KeyedMutex()
   /** The number of this thread's transactions that have not returned. */
   running = 0
   /** The transactions that have returned, and are still unlocking their keys. */

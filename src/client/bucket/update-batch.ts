@@ -93,16 +93,18 @@ class UpdateBatch {
       this.gather()
       // An update that has stepped aside has had its turn.
       const turn = this.first.invocation === undefined ? ticket.enter() : undefined
-      if (turn !== undefined) await turn.catch((error: unknown) => this.refuse(error))
+      if (turn !== undefined) await this.waitForTurn(turn)
       while (this.hasUpdates()) {
-        const [head] = this.updates
         // An update's last try must not be spent on a value that the threads ahead are about to replace.
         const isLastTry = this.updates.some(({ triesLeft }) => triesLeft === 1)
         if (!this.hasTurn && (this.hasConflicted || (isLastTry && waitlist.isContested)))
           await this.joinWaitlist()
         else if (!waitlist.isJoined && waitlist.expectsWrite) await this.joinWaitlist(now() + briefWaitMs)
         else if (this.hasTurn && waitlist.needsRenewal) await waitlist.waitUntilFirst(() => this.hasUpdates())
-        if (this.hasUpdates()) await this.round()
+        if (!this.hasUpdates()) break
+        this.putSlowFirst()
+        const [head] = this.updates
+        await this.round()
         if (this.isTurnOver && this.hasUpdates() && this.updates[0] !== head) await this.yieldTurn()
       }
     } catch (error) {
@@ -112,6 +114,16 @@ class UpdateBatch {
       waitlist.leave()
       this.queue.release()
     }
+  }
+
+  /** Once all its updates have ended, the batch must not hold up the later writes of its key. */
+  private waitForTurn(turn: Promise<void>): Promise<void> {
+    return new Promise((resolve) => {
+      const onSettled = () => this.updates.every(({ isSettled }) => isSettled) && resolve()
+      for (const update of this.updates) update.onSettled = onSettled
+      void turn.catch((error: unknown) => this.refuse(error)).then(resolve)
+      onSettled()
+    })
   }
 
   private async joinWaitlist(until?: Millis): Promise<void> {
@@ -140,6 +152,15 @@ class UpdateBatch {
   private gather(): void {
     const { first, updates } = this
     this.queue.takeWhile(updates, (next) => updates.length < updatesMax && first.accepts(next))
+  }
+
+  /** The updates that have stepped aside and returned were called before all others, so they go next. */
+  private putSlowFirst(): void {
+    const { first, updates } = this
+    this.queue.takeWhile(updates, (next) => first.accepts(next) && (next as Update).slowPlace !== undefined)
+    const rankOf = ({ slowPlace }: Update) => slowPlace?.rank ?? Number.MAX_SAFE_INTEGER
+    if (updates.some(({ slowPlace }) => slowPlace !== undefined))
+      updates.sort((a, b) => rankOf(a) - rankOf(b))
   }
 
   private hasUpdates(): boolean {
@@ -209,6 +230,8 @@ class UpdateBatch {
     let { invocation } = update
     if (invocation === undefined || (invocation.outcome !== undefined && invocation.input !== input)) {
       if (update.triesLeft === 0) return void update.fail('condition-failed', { changed: true })
+      if (!update.deadline.beginTurn(now()))
+        return void update.fail('expired', {}, 'too little of the timeout was left to run the function')
       invocation = update.invoke(input, this.queue)
     }
     update.invocation = invocation.outcome === undefined ? invocation : undefined

@@ -11,9 +11,10 @@ import type { Put, PutFailed, PutResponse } from '../../core/protocol/write.js'
 import { clearTimeout, now, setTimeout, threadClock } from '../../runtime/threads/clock.js'
 import type { RequestOptions } from '../api/api.js'
 import type { ClusterCore } from '../cluster/core.js'
+import { type LongWaits, longWaitMs } from '../cluster/long-waits.js'
 import { blamingPause, keyFailure, rejectedWithStack } from './failure.js'
 import { graceMs } from './open-requests.js'
-import { isShed, refusedLater, shedError, withoutStack } from './refusals.js'
+import { isShed, withoutStack } from './refusals.js'
 import type { Requests, WriteReader } from './requests.js'
 import { type CallDeadline, StepDeadline } from './window/deadline.js'
 import type { Line } from './window/line.js'
@@ -39,9 +40,11 @@ export abstract class QueuedWrite<R> implements Waiter {
   waitsUntil: Millis = 0
   /** Called when the call settles, for code that is waiting on its behalf. */
   onSettled: (() => void) | undefined
+  private readonly longWaits: LongWaits
   /** True once a request has taken over the deadline. */
   private isHandedOver = false
   private queue: KeyQueue | undefined
+  /** False for the entries of a batch, which waits for each of its parts. */
   private isBehindOthers = false
   private timer: NodeJS.Timeout | undefined
   private unsubscribe: (() => void) | undefined
@@ -50,6 +53,7 @@ export abstract class QueuedWrite<R> implements Waiter {
 
   constructor({ current }: ClusterCore, { key, hash }: Pick<Put, 'key' | 'hash'>, waits: RequestOptions) {
     this.requests = current.requests
+    this.longWaits = current.longWaits
     this.key = key
     this.hash = hash
     this.deadline = current.requests.deadlineOf(waits, current)
@@ -85,13 +89,14 @@ export abstract class QueuedWrite<R> implements Waiter {
   /** Makes the write an entry of a batch that is sent in parts. It counts toward the bucket's backlog. */
   inBatch(batch: Line): this {
     this.batch = this.deadline.whole = batch
+    this.isBehindOthers = false
     this.deadline.startWaiting(this.key, this.begunAt)
     return this
   }
 
   /** Starts the timeout, and lets the write run when its turn comes and `prerequisite` has resolved. */
   begin(prerequisite?: Promise<unknown>): Promise<R> {
-    const refusal = this.requests.admit(this.counted, this.signal) ?? this.joinLine()
+    const refusal = this.requests.admit(this.counted, this.signal, this.isBehindOthers ? this.queue?.size : 0)
     if (refusal !== undefined) {
       prerequisite?.catch(ignore)
       this.cancel()
@@ -101,24 +106,15 @@ export abstract class QueuedWrite<R> implements Waiter {
       this.settle = resolve
       this.settleAsFailed = reject
     })
+    if (this.isBehindOthers) this.deadline.startWaiting(this.key, this.begunAt)
     this.deadline.restart()
     if (prerequisite === undefined) this.markReady()
     else prerequisite.then(this.markReady.bind(this), this.failLike.bind(this))
     if (this.isSettled) return promise
     this.requests.writes.pending.add(this)
-    this.timer = setTimeout(() => this.checkDeadline(), timeLeft(threadClock, this.deadline.earliestEnd))
+    this.checkAt(this.deadline.earliestEnd, this.begunAt)
     this.unsubscribe = this.signal && onAbort(this.signal, () => this.aborted())
     return promise
-  }
-
-  /** Returns a rejected promise if the key's queue keeps growing. A batch waits for each of its parts. */
-  private joinLine(): Promise<never> | undefined {
-    const { deadline, counted, key, requests } = this
-    if (!this.isBehindOthers || this.batch !== undefined) return undefined
-    if (deadline.joinLine(now())) return void deadline.startWaiting(key, this.begunAt)
-    if (counted !== undefined) requests.meter.refused(counted)
-    requests.meter.countShed()
-    return refusedLater(shedError(deadline, (...failure) => keyFailure(this.verb, key, ...failure)))
   }
 
   private markReady(): void {
@@ -150,8 +146,6 @@ export abstract class QueuedWrite<R> implements Waiter {
     this.queue = writes.find(key, hash) ?? writes.create(key, hash)
     this.queue.putBack([this])
     this.deadline.line = this.queue
-    // The writes that have passed this one are no progress for it.
-    this.deadline.stopWaiting()
     writes.pending.add(this)
     this.queue.resume()
   }
@@ -198,8 +192,16 @@ export abstract class QueuedWrite<R> implements Waiter {
   private checkDeadline(): void {
     const at = now()
     const endsAt = this.endsAt(at)
-    if (at >= endsAt) this.timedOut()
-    else this.timer = setTimeout(() => this.checkDeadline(), timeLeft(threadClock, endsAt))
+    if (at >= endsAt) return this.timedOut()
+    const isWaiting = this.isBehindOthers && !this.isSent && this.deadline.turnStartedAt === undefined
+    this.checkAt(endsAt, at)
+    if (isWaiting && at >= this.begunAt + longWaitMs) this.longWaits.report(this.key)
+  }
+
+  private checkAt(endsAt: Millis, at: Millis): void {
+    const longAt = this.begunAt + longWaitMs
+    const time = at < longAt ? Math.min(longAt, endsAt) : endsAt
+    this.timer = setTimeout(() => this.checkDeadline(), timeLeft(threadClock, time))
   }
 
   private endsAt(at: Millis): Millis {
@@ -226,7 +228,7 @@ export abstract class QueuedWrite<R> implements Waiter {
     this.fail(code, {}, reason)
   }
 
-  private end(isSuccess = false): boolean {
+  protected end(isSuccess = false): boolean {
     if (this.isSettled) return false
     this.isSettled = true
     this.queue?.remove(this)

@@ -22,9 +22,22 @@ export function shedError(
   return withoutStack(() => blamingPause(create('overloaded', { shed: true }, reason), deadline))
 }
 
-/** The error for a request beyond `requestsInFlightMax`. */
-export function tooManyRequests(count: number): RingspunError {
-  const reason = `this thread has ${count} open requests, which is the limit: await some of them, or use putMany and getMany, which send a part at a time`
+/**
+ * Whether a thread with `count` open calls accepts one more, whose key has `queued` of them. A key gets seven
+ * eighths of the places that the other keys leave, so even several overloaded keys leave room for the rest.
+ */
+export function hasRoom(count: number, queued: number): boolean {
+  return Math.min(queued, count) < 7 * (limits.requestsInFlightMax - count)
+}
+
+/** The error for a call for which `hasRoom` is false. */
+export function tooManyRequests(count: number, what = 'requests'): RingspunError {
+  const limit =
+    count < limits.requestsInFlightMax
+      ? 'and the remaining places are kept for other keys'
+      : 'which is the limit'
+  const advice = what === 'requests' ? ', or use putMany and getMany, which send a part at a time' : ''
+  const reason = `this thread has ${count} open ${what}, ${limit}: await some of them${advice}`
   const details = { limit: limits.requestsInFlightMax, shed: true }
   return withoutStack(() => new RingspunError('overloaded', reason, details))
 }

@@ -51,6 +51,10 @@ export class KeyQueue extends Line {
     return super.movedAt
   }
 
+  get size(): number {
+    return this.waiting.size
+  }
+
   /** Occupies a new queue for a write that is sent at once. */
   occupy(deadline: CallDeadline): this {
     deadline.line = this

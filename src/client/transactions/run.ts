@@ -2,7 +2,6 @@
 // call's timeout and signal. A graceful shutdown waits for the transaction.
 
 import { RingspunError } from '../../base/errors.js'
-import { limits } from '../../base/limits.js'
 import type { Key, Millis } from '../../base/units.js'
 import { clearTimeout, now, setTimeout } from '../../runtime/threads/clock.js'
 import { within } from '../../runtime/threads/within.js'
@@ -15,6 +14,7 @@ import {
 import type { ClusterCore } from '../cluster/core.js'
 import { blamingPause } from '../requests/failure.js'
 import { pace } from '../requests/pace.js'
+import { hasRoom, refusedLater, tooManyRequests } from '../requests/refusals.js'
 import type { CallDeadline } from '../requests/window/deadline.js'
 import { TransactionAdmission } from './admission.js'
 import { transactionsOf } from './ports.js'
@@ -31,15 +31,14 @@ export async function runTransaction(
   const shared = transactionsOf(core)
   const refusal = core.current.requests.admit(undefined, signal)
   if (refusal !== undefined) return refusal
-  const limit = limits.requestsInFlightMax
-  if (shared.running >= limit) {
-    await pace.nextTurn()
-    throw new RingspunError('overloaded', `this thread has ${limit} open transactions, which is the limit`, {
-      limit,
-    })
+  const keys = call.keys()
+  if (!hasRoom(shared.running, shared.mutex.longestQueue(keys))) {
+    core.current.meter.countShed()
+    return refusedLater(tooManyRequests(shared.running, 'transactions'))
   }
   const delay = new CloseDelay(core)
-  const transaction = new Transaction(shared, new RunningCall(core, call, delay))
+  const admission = new TransactionAdmission(core, keys, call.deadline)
+  const transaction = new Transaction(shared, new RunningCall(admission, call, delay))
   const running = transaction.run().then(
     (outcome) => {
       delay.end()
@@ -67,17 +66,15 @@ class RunningCall implements TransactionCall {
   readonly keys: TransactionCall['keys']
   readonly id: TransactionCall['id']
   readonly note: TransactionCall['note']
-  readonly admission: TransactionAdmission
 
   constructor(
-    core: ClusterCore,
+    readonly admission: TransactionAdmission,
     private readonly call: ClientTransaction,
     private readonly delay: CloseDelay,
   ) {
     this.keys = call.keys
     this.id = call.id
     this.note = call.note
-    this.admission = new TransactionAdmission(core.current.requests.calls, call.keys(), call.deadline)
   }
 
   get deadline(): Millis {

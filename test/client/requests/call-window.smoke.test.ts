@@ -118,3 +118,17 @@ test.each([
   const ahead = times(40, (id) => laneOf(`burst-${id}`)).filter((lane) => lane === laneOf('single'))
   expect(ahead).toHaveLength(15)
 })
+
+test('an update that is aborted while it waits for its turn holds up no later write of its key', async () => {
+  const cluster = await openSmall({ timeout: 120_000 })
+  const stock = cluster.bucket('stock', { exact: true })
+  const vacate = occupy(cluster)
+  const controller = new AbortController()
+  const aborted = stock.update('lamp', () => 1, { signal: controller.signal }).catch(({ code }) => code)
+  const { window } = cluster.core.current.requests.calls
+  await expect.poll(() => window.waiting).toBe(1)
+  controller.abort()
+  await stock.put('lamp', 2, { timeout: 10_000 })
+  expect([await aborted, window.waiting]).toEqual(['aborted', 0])
+  vacate()
+})

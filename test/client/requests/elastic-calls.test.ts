@@ -2,6 +2,7 @@
 // behind its key, and during a shutdown.
 
 import { expect, onTestFinished, test } from 'vitest'
+import { limits } from '../../../dist/base/limits.js'
 import { QueuedPut, sendPut } from '../../../dist/client/bucket/queued-put.js'
 import { finishCalls } from '../../../dist/client/requests/finish-calls.js'
 import { Meter } from '../../../dist/client/requests/meter.js'
@@ -150,4 +151,16 @@ test('writes that are put back keep their order, and a settled one leaves at onc
   queue.putBack([writes[1]])
   expect(queue.waiting.size).toBe(9)
   expect(take(10).map(({ id }) => id)).toEqual([0, 2, 3, 4, 5, 6, 7, 8, 9])
+})
+
+test("a key's queue that has taken its share of the open requests leaves the rest to other keys", async () => {
+  const { put, sent } = open()
+  const waits = { timeout: 60_000 }
+  for (let count = 0; count < 0.875 * limits.requestsInFlightMax; count++) void put(1, waits)
+  expect(await put(1, waits)).toMatchObject({
+    code: 'overloaded',
+    message: expect.stringContaining('other keys'),
+  })
+  void put(2, waits)
+  expect(sent.map(({ message }) => message.hash)).toEqual([1, 2])
 })

@@ -1,10 +1,13 @@
-// Tests in virtual time when the line of a key moves its calls' deadlines, and when it refuses a call.
+// Tests in virtual time when a key's line moves its calls' deadlines, and when a call gets no turn.
 
 import { describe, expect, test } from 'vitest'
+import { limits } from '../../../dist/base/limits.js'
+import { hasRoom } from '../../../dist/client/requests/refusals.js'
 import { CallDeadline } from '../../../dist/client/requests/window/deadline.js'
 import { Line } from '../../../dist/client/requests/window/line.js'
 import { KeyQueue } from '../../../dist/client/requests/write-queue.js'
-import { TransactionAdmission } from '../../../dist/client/transactions/admission.js'
+import { KeyLines, TransactionLines } from '../../../dist/client/transactions/lines.js'
+import { KeyedMutex } from '../../../dist/transactions/keyed-mutex.js'
 import { elastic, start } from './virtual-window.js'
 
 function startLine() {
@@ -12,11 +15,10 @@ function startLine() {
   const { state, deadlines, pass } = virtual
   const line = new Line()
   const waiting = []
-  const ended = { refused: 0, expired: 0, served: 0, longestMs: 0 }
+  const ended = { expired: 0, served: 0, longestMs: 0 }
   const join = (to = line) => {
     const deadline = Object.assign(new CallDeadline(deadlines, 5_000, 'elastic'), { line: to })
-    if (!deadline.joinLine(state.now)) ended.refused++
-    else if (to === line) waiting.push(deadline)
+    if (to === line) waiting.push(deadline)
     return deadline
   }
   /** A period of 0 stands for never. */
@@ -33,102 +35,25 @@ function startLine() {
 }
 
 describe('a line', () => {
-  test.each([
-    [180, 250],
-    [240, 250],
-    [10, 20],
-    [440, 600],
-  ])('with a call every %i ms and a success every %i ms refuses the excess, and serves the rest', (a, b) => {
+  test('that keeps growing serves its calls for two minutes', () => {
     const { run, ended } = startLine()
-    run(200_000, a, b)
-    expect(ended.refused).toBeGreaterThan(0)
-    expect([ended.expired, ended.served >= 200_000 / b - 2]).toEqual([0, true])
-    expect(ended.longestMs).toBeLessThan(8_000)
+    run(230_000, 100, 200)
+    expect([ended.expired, ended.longestMs > 100_000]).toEqual([0, true])
+    run(30_000, 100, 200)
+    expect([ended.expired > 0, ended.longestMs <= limits.burstMsMax]).toEqual([true, true])
   })
 
-  test('does not keep growing if some of its calls have a longer timeout', () => {
-    const { state, deadlines, line, waiting, run, ended } = startLine()
-    for (let round = 0; round < 100; round++) {
-      run(2_000, 250, 400)
-      const patient = Object.assign(new CallDeadline(deadlines, 60_000, 'fixed'), { line })
-      expect(patient.joinLine(state.now)).toBe(true)
-      waiting.push(patient)
-    }
-    expect(ended.expired).toBe(0)
-    expect(ended.longestMs).toBeLessThan(8_000)
-  })
-
-  test('serves a burst whole, also beside steady calls', () => {
-    const { join, run, ended } = startLine()
-    for (let count = 0; count < 200; count++) join()
-    run(110_000, 500, 250)
-    expect([ended.refused, ended.expired]).toEqual([0, 0])
-  })
-
-  // Each step adds workers and a burst, and then lets the line serve a call every 50 ms.
-  test.each([
-    ['smaller bursts that have drained', [40, 0, 0, 0, 0], [0, 10, 20, 30, 40], 6_000],
-    ['growth that has left it short', [16, 3, 3, 3, 3], [0, 0, 0, 0, 0], 6_000],
-    ['growth that has long ended', [40, 4, 4, 4, 4], [0, 0, 0, 0, 0], 15_000],
-  ])('with a pool of workers serves a burst whole after %s', (_, added, bursts, stepMs) => {
-    const { join, pass, state, ended, waiting } = startLine()
-    const workers = new Set()
-    for (const [step, size] of [...bursts, 200].entries()) {
-      for (let count = 0; count < (added[step] ?? 0); count++) workers.add(join())
-      for (let count = 0; count < size; count++) join()
-      pass(stepMs, () => {
-        if (state.now % 50 !== 0) return
-        const served = waiting.shift()
-        served.end(true)
-        if (workers.delete(served)) workers.add(join())
-      })
-    }
-    expect(ended.refused).toBe(0)
-  })
-
-  test('serves a job whole that arrives in five batches, if the thread blocks between two of them', () => {
-    const { join, run, block, ended } = startLine()
-    run(3_000, 0, 0)
-    for (let batch = 1; batch <= 5; batch++) {
-      for (let count = 0; count < 40; count++) join()
-      run(1_200, 0, 100)
-      if (batch === 2) block(3_000)
-    }
-    expect(ended.refused).toBe(0)
-  })
-
-  test('refuses no worker that returns, after a growing number of them has made it long', () => {
-    const { join, run, ended } = startLine()
-    for (let workers = 0; workers < 16; workers++) {
-      join()
-      run(900, 300, 300)
-    }
-    run(60_000, 300, 300)
-    expect([ended.refused, ended.expired]).toEqual([0, 0])
-  })
-
-  test('refuses no worker that returns after an abort', () => {
-    const { join, run, ended, waiting } = startLine()
-    for (let workers = 0; workers < 30; workers++) join()
-    for (let aborts = 0; aborts < 100; aborts++) {
-      run(600, 300, 300)
-      waiting.pop().end(false)
-      join()
-    }
-    expect([ended.refused, ended.expired]).toEqual([0, 0])
-  })
-
-  test('refuses nothing while it stands, nor when it moves again', () => {
-    const { run, ended } = startLine()
+  test('that stands lets its calls time out, and serves the rest when it moves again', () => {
+    const { run, ended, waiting } = startLine()
     run(7_000, 100, 0)
-    run(3_000, 100, 10)
-    expect(ended).toMatchObject({ refused: 0, expired: 20 })
+    run(3_000, 0, 10)
+    expect([ended.expired, ended.served, waiting.length]).toEqual([20, 50, 0])
   })
 
   test('does not move the calls of another key, nor a call that has left it', () => {
     const { state, join, run } = startLine()
     const [other, left] = [join(new Line()), join()]
-    left.leaveLine(false)
+    left.leaveLine()
     left.end = () => {}
     run(3_000, 100, 100)
     expect([other.endsAt(state.now), left.endsAt(state.now)]).toEqual([other.earliestEnd, left.earliestEnd])
@@ -150,7 +75,61 @@ describe('a line', () => {
   })
 })
 
+describe("a call's turn", () => {
+  /** Takes turns of these lengths, and returns whether a call with a timeout of a second may then start. */
+  function mayStart(turnsMs: number[], leftMs: number, callsPerTurn = 1): boolean {
+    const { state, deadlines, line, join } = startLine()
+    for (const ms of turnsMs) {
+      const calls = Array.from({ length: callsPerTurn }, () => join())
+      for (const call of calls) call.beginTurn(state.now)
+      state.now += ms
+      for (const call of calls) call.end(true)
+    }
+    const call = Object.assign(new CallDeadline(deadlines, 1_000, 'fixed'), { line })
+    return call.beginTurn(state.now + 1_000 - leftMs)
+  }
+
+  test('starts only if the recent turns would fit in the time that is left', () => {
+    expect([mayStart([200, 200], 350), mayStart([200, 200], 190)]).toEqual([true, false])
+  })
+
+  test('starts after a single slow turn, even if many calls have shared it', () => {
+    expect([mayStart([900], 50), mayStart([2, 900], 50), mayStart([900], 50, 10)]).toEqual([true, true, true])
+  })
+
+  test('starts if the call has hardly waited, however slow the others were', () => {
+    expect(mayStart([3_000, 3_000], 800)).toBe(true)
+  })
+})
+
+test('overloaded keys leave room for other keys in the count of open calls', () => {
+  const fill = (keys: number) => {
+    let queued = 0
+    while (hasRoom(keys * queued, queued)) queued++
+    return keys * queued
+  }
+  expect(fill(1)).toBe(0.875 * limits.requestsInFlightMax)
+  for (const keys of [1, 2, 10]) expect(hasRoom(fill(keys), 100)).toBe(true)
+  expect([hasRoom(limits.requestsInFlightMax - 1, 0), hasRoom(limits.requestsInFlightMax, 0)]).toEqual([
+    true,
+    false,
+  ])
+})
+
 describe("while the application's function runs", () => {
+  test('a retry does not move with the function of a later call', async () => {
+    const { state, join } = startLine()
+    const [retried, later] = [join(new Line()), join(new Line())]
+    for (const deadline of [retried, later]) deadline.startWaiting('b\0k', state.now)
+    await retried.duringFunction(Promise.resolve())
+    let finish = () => {}
+    later.duringFunction(new Promise((resolve) => (finish = resolve)))
+    retried.duringFunction(new Promise(() => {}))
+    state.now += 50
+    await finish()
+    expect(retried.endsAt(state.now)).toBe(retried.earliestEnd)
+  })
+
   test('every pause is excused', async () => {
     const { state, join, block } = startLine()
     const deadline = join()
@@ -197,20 +176,56 @@ describe("while the application's function runs", () => {
   })
 })
 
-test('a transaction moves with all that it waits for, also through others, until it starts', () => {
-  const { state, deadlines, window } = start({ exemptions: 2 })
-  const begin = (...ahead) => {
-    const deadline = new CallDeadline(deadlines, 5_000, 'elastic')
-    const admission = new TransactionAdmission({ laneFor: () => 0, window }, ['b\0k'], deadline)
-    admission.ticket.enter = () => {}
-    if (ahead.length > 0) admission.queueBehind(ahead.map((each) => each.admission))
-    return { admission, deadline }
+describe('a transaction', () => {
+  function startTransactions() {
+    const { state, deadlines } = start()
+    const [mutex, thread] = [new KeyedMutex(), new TransactionLines(() => state.now)]
+    const begin = (...keys: string[]) => {
+      const deadline = new CallDeadline(deadlines, 5_000, 'elastic')
+      const ticket = mutex.join(keys)
+      const lines = new KeyLines(thread, ticket.places)
+      deadline.line = lines
+      if (ticket.ready === undefined) deadline.stopWaiting()
+      else lines.startWaiting()
+      const end = (isSuccess = true) => {
+        deadline.end(isSuccess)
+        lines.stopWaiting()
+        ticket.leave()
+      }
+      return { end, ticket, gainedMs: () => deadline.endsAt(state.now) - deadline.earliestEnd }
+    }
+    return { state, mutex, begin }
   }
-  const [a, b, unrelated] = [begin(), begin(), begin()]
-  const last = begin(begin(a, b))
-  a.admission.enter()
-  state.now += 50
-  b.deadline.end(true)
-  const gained = [a, unrelated, last].map(({ deadline }) => deadline.endsAt(state.now) - deadline.earliestEnd)
-  expect(gained).toEqual([0, 0, 50])
+
+  test('moves with all that it waits for, also through a long chain of others, until it starts', () => {
+    const { state, begin } = startTransactions()
+    const [first, running, unrelated] = [begin('0'), begin('r'), begin('u')]
+    begin('0', 'r', '1')
+    const chain = Array.from({ length: 20_000 }, (_, at) => begin(`${at + 1}`, `${at + 2}`))
+    state.now += 50
+    first.end()
+    expect([running, unrelated, chain.at(-1)].map(({ gainedMs }) => gainedMs())).toEqual([0, 0, 50])
+  })
+
+  test('does not move with one that is merely linked to it by a later one', () => {
+    const { state, begin } = startTransactions()
+    begin('a')
+    const [waiting, other, later] = [begin('a'), begin('b'), begin('a', 'b')]
+    state.now += 50
+    other.end()
+    expect([waiting.gainedMs(), later.gainedMs()]).toEqual([0, 50])
+  })
+
+  test('frees its other keys as soon as it gives up', async () => {
+    const { mutex, begin } = startTransactions()
+    const [first, failed, next, behind] = [begin('shop'), begin('shop', 'ann'), begin('ann'), begin('shop')]
+    const started = []
+    for (const [name, { ticket }] of Object.entries({ next, behind }))
+      void ticket.ready.then(() => started.push(name))
+    failed.end(false)
+    await failed.ticket.leave()
+    expect([started, mutex.longestQueue(['shop', 'ann'])]).toEqual([['next'], 2])
+    await first.end()
+    expect(started).toEqual(['next', 'behind'])
+  })
 })

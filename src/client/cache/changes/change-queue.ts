@@ -128,7 +128,7 @@ export class ChangeQueue {
     turn.onPassed = () => {
       turn.isPassed = true
       turn.line = undefined
-      for (const deadline of turn.deadlines) deadline.leaveLine(false)
+      for (const deadline of turn.deadlines) deadline.leaveLine()
       for (const deadline of line.deadlines) deadline.resume(now())
       this.startNext(line, change.isDelete ? 'applied' : 'in-tier')
     }

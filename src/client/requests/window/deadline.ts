@@ -10,8 +10,8 @@ import type { Key, Millis } from '../../../base/units.js'
 import type { RequestOptions } from '../../api/api.js'
 import { writtenBucket } from '../../catalog/write-gate.js'
 import { Backlog, type WaitingCall } from './backlog.js'
-import type { Line, LinePlace } from './line.js'
-import type { PauseClock } from './pause-clock.js'
+import type { Line } from './line.js'
+import { jitterMs, type PauseClock } from './pause-clock.js'
 import { type RunningFunction, RunningFunctions } from './running-functions.js'
 
 export interface Deadline {
@@ -36,6 +36,10 @@ export interface Deadline {
   end(isSuccess: boolean): void
 }
 
+/** A turn needs this multiple of the recent ones, but never more than this share of its timeout. */
+const turnMargin = 1.5
+const turnShareMax = 0.75
+
 /** A number of milliseconds gives a fixed deadline. */
 export type Timeout = Millis | Deadline
 
@@ -53,6 +57,8 @@ export type DeadlineKind = 'fixed' | 'pausable' | 'elastic'
 export class Deadlines {
   /** Only those that are not empty. */
   readonly backlogs = new Map<string, Backlog>()
+  /** The number of calls that have started an asynchronous function. */
+  callsWithFunctions = 0
   /** The recent successes of waiting calls that no call has replaced, and all those of the current tick. */
   private vacancies = 0
   private successesInTick = 0
@@ -95,11 +101,12 @@ export class CallDeadline implements Deadline, WaitingCall {
   joinedAt: Millis = 0
   outcome: 'open' | 'succeeded' | 'failed' = 'open'
   /** The line that moves with this call. The call also moves with the line, unless `isWaiting` is false. */
-  line: Line | undefined = undefined
+  line: Pick<Line, keyof Line> | undefined = undefined
   isWaiting = true
   /** The call or batch of which this is a step. It moves with this call too. */
   whole: Pick<Deadline, 'advance'> | undefined = undefined
-  private place: LinePlace | undefined = undefined
+  /** Undefined until the call's turn has started (line.ts). */
+  turnStartedAt: Millis | undefined = undefined
   private bucket = ''
   private movedAt: Millis
   /** The pauses that were excused when a step last succeeded, and the time from which later ones count. */
@@ -107,6 +114,8 @@ export class CallDeadline implements Deadline, WaitingCall {
   private pausesFrom: Millis
   private pausedBefore: Millis
   private running: RunningFunction | undefined = undefined
+  /** The rank of the call's first function, which its retries keep, so calls that overtake it stay later. */
+  private order: number | undefined = undefined
   private suspendedAt: Millis | undefined = undefined
 
   constructor(
@@ -169,18 +178,19 @@ export class CallDeadline implements Deadline, WaitingCall {
     return 2 * pausedMs > at - this.begunAt && !this.backlog?.isOverloaded ? Math.round(pausedMs) : 0
   }
 
-  /** Takes a place behind the calls of `line`. Returns false if the line refuses it. */
-  joinLine(at: Millis): boolean {
-    this.place = this.line?.join(this.timeoutMs, this.kind === 'elastic', this.thread.pauses, at)
-    return this.place !== undefined
+  /** Returns false if the call could no longer finish. Its function would only use up the time of others. */
+  beginTurn(at: Millis): boolean {
+    const turnMs = this.line?.turnMs ?? 0
+    const neededMs = Math.min(turnMargin * turnMs + Math.min(turnMs, jitterMs), turnShareMax * this.timeoutMs)
+    if (neededMs > 0 && this.endsAt(at) - at < neededMs) return false
+    this.turnStartedAt = at
+    return true
   }
 
-  /** The call keeps the time that the line has given it so far. */
-  leaveLine(isSuccess: boolean): void {
-    this.followLine()
-    if (this.place !== undefined)
-      this.line?.leave(this.place, isSuccess, this.thread.now() < this.earliestEnd)
-    this.line = this.place = undefined
+  /** The call keeps the time that the line has given it so far, and moves with no line afterwards. */
+  leaveLine(): void {
+    this.stopWaiting()
+    this.line = undefined
   }
 
   startWaiting(key: Key, at: Millis): void {
@@ -229,7 +239,8 @@ export class CallDeadline implements Deadline, WaitingCall {
     const { thread } = this
     const queue = this.backlog?.functions ?? new RunningFunctions()
     this.endFunction()
-    const running = queue.start(thread.now(), thread.pauses.pausedMs(thread.now()))
+    this.order ??= thread.callsWithFunctions++
+    const running = queue.start(this.order, thread.now(), thread.pauses.pausedMs(thread.now()))
     this.running = running
     const end = () => {
       if (this.running !== running) return
@@ -265,7 +276,8 @@ export class CallDeadline implements Deadline, WaitingCall {
     if (this.outcome !== 'open') return
     this.outcome = isSuccess ? 'succeeded' : 'failed'
     if (isSuccess && (this.line !== undefined || this.whole !== undefined)) this.advance(this.thread.now())
-    this.leaveLine(isSuccess)
+    if (this.turnStartedAt !== undefined) this.line?.noteTurn(this.turnStartedAt, this.thread.now())
+    this.leaveLine()
     this.endFunction()
     if (this.backlog !== undefined) this.thread.leave(this, this.bucket, isSuccess)
   }

@@ -9,7 +9,7 @@ import type { Millis } from '../../../base/units.js'
 /** The interval of `tick`. */
 export const tickMs: Millis = 100
 /** Timers are this late even in an idle thread. */
-const jitterMs: Millis = 10
+export const jitterMs: Millis = 10
 /** Fewer ticks prove no silence: one pause can delay a request, and the next one its response. */
 const roundTripTicks = 3
 

@@ -18,10 +18,8 @@ export class RunningFunctions {
   private readonly running = new Chain<RunningFunction>()
   /** The returns that no later return of an older function has superseded. Both fields are ascending. */
   private readonly returns: { readonly order: number; readonly at: Millis }[] = []
-  private started = 0
 
-  start(startedAt: Millis, pausedBefore: Millis): RunningFunction {
-    const order = this.started++
+  start(order: number, startedAt: Millis, pausedBefore: Millis): RunningFunction {
     const running = { queue: this, order, startedAt, pausedBefore, previous: undefined, next: undefined }
     this.running.push(running)
     return running
