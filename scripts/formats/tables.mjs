@@ -70,7 +70,8 @@ async function partitionTables() {
     quorums: () => deciders.setQuorums('@commits', { n: 5, r: 2, w: 4 }),
     take: () => deciders.replace(3, deciders.read(3), word),
     term: () => deciders.publishTerm(3, time + 2, 9),
-    settled: () => deciders.publishSettled(3, word),
+    stripe: () => deciders.openStripe(3, 5, time + 2),
+    unsynced: () => deciders.publishUnsynced(2, time + 3),
     ended: () => deciders.publishEnded(3, word),
   })
 }

@@ -159,8 +159,8 @@ export class NodeObjects implements Objects {
   }
 
   put(partition: Partition, key: Key, hash: number, object: StoredObject, level: Level): void {
-    this.journal.noteStamp(latestOf(object).stamp)
     const volatile = isVolatile(object)
+    this.noteStamp(latestOf(object).stamp, volatile)
     // A volatile sibling in a row would leave the store if a later merge removed the durable ones.
     this.store(
       partition,
@@ -202,8 +202,13 @@ export class NodeObjects implements Objects {
     level: Level,
     volatile: boolean,
   ): void {
-    this.journal.noteStamp(latestTimestamp(encoded))
+    this.noteStamp(latestTimestamp(encoded), volatile)
     this.store(partition, key, hash, encoded, level, volatile)
+  }
+
+  private noteStamp(stamp: Timestamp, volatile: boolean): void {
+    this.journal.noteStamp(stamp)
+    if (!volatile) this.journal.noteUnsynced(stamp)
   }
 
   /** Stores an object in memory again, if its bucket is promoted. Watchers see no change. */
@@ -211,6 +216,7 @@ export class NodeObjects implements Objects {
     const object = this.isPromoted(key) ? this.get(key, hash) : undefined
     if (object === undefined || object === unreadable) return
     const encoded = encodeObject(asDurable(object), hash)
+    this.journal.noteUnsynced(latestOf(object).stamp)
     this.store(this.storage.trees.partitionOf(hash), key, hash, encoded, 'memory', false, false)
   }
 

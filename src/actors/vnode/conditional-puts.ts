@@ -34,7 +34,7 @@ import { coordinate } from './coordinate.js'
 import { forwardToReceivers } from './handoff/source.js'
 import { inheritedVersion } from './inheritance.js'
 import type { VnodeState } from './state.js'
-import { isOfEarlierTerm, publishIfSettled, raiseWord, refuseAsNonDecider } from './term.js'
+import { isOfEarlierTerm, raiseWord, refuseAsNonDecider } from './term.js'
 
 /**
  * Returns the response to a put that writes nothing, or undefined if the put does write. `local` is this
@@ -159,7 +159,6 @@ export function respondFromStored(
 ): void {
   if (needsNoWrite(state, message, local, turn)) {
     if (message.exact && local !== undefined) keepCopy(state, message, local, turn)
-    if (message.exact) publishIfSettled(state, turn)
     return turn.send(envelope.from as Address<'gateway'>, response, envelope.request)
   }
   const needsRenewal = local === undefined || (message.exact && isOfEarlierTerm(state, local))
@@ -190,17 +189,30 @@ export function needsNoWrite(
   if (!message.exact) return local === undefined || !isInquiry(message)
   if (local === undefined) return staysAbsent(state, message, turn)
   const { open, doubted } = state.term
-  const isDoubted = isOfEarlierTerm(state, local) || open.has(message.key) || doubted.has(message.key)
-  return !isDoubted && isAgreed(message, local)
+  if (open.has(message.key) || doubted.has(message.key) || !isAgreed(message, local)) return false
+  return !isOfEarlierTerm(state, local) || staysLatest(state, message, turn)
+}
+
+/**
+ * Whether a version of an earlier term can neither be lost nor replaced by an unfinished write: all n
+ * primaries had fsynced it after the last stray copy could have arrived.
+ */
+function staysLatest(state: VnodeState, message: Put, turn: VnodeTurn): boolean {
+  const isSyncedOnAll = message.priorRead?.isSyncedOnAll === true
+  return isSyncedOnAll && !isInquiry(message) && isReadAfterStrays(state, message, turn)
+}
+
+function isReadAfterStrays({ term }: VnodeState, { priorRead }: Put, turn: VnodeTurn): boolean {
+  return priorRead !== undefined && priorRead.travelEnd - turn.transitMsMax >= term.strayUntil
 }
 
 /**
  * Whether no version from an earlier term can still appear: all n primaries were empty after the last stray
  * copy could have arrived. A cleared key is never stored.
  */
-export function staysAbsent({ term }: VnodeState, { key, priorRead }: Put, turn: VnodeTurn): boolean {
-  if (turn.objects.isCleared(key)) return true
-  return priorRead?.isAgreed === true && priorRead.travelEnd - turn.transitMsMax >= term.strayUntil
+export function staysAbsent(state: VnodeState, message: Put, turn: VnodeTurn): boolean {
+  if (turn.objects.isCleared(message.key)) return true
+  return message.priorRead?.isAgreed === true && isReadAfterStrays(state, message, turn)
 }
 
 /** Returns a tombstone that still needs its timestamp and mode from `renewed`. */

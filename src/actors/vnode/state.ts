@@ -9,7 +9,7 @@ import type { Incarnation, Key, Millis, NodeId } from '../../base/units.js'
 import type { LineEnds } from '../../core/versions/lines.js'
 import type { Context, Dot, Timestamp } from '../../core/versions/object.js'
 import type { ActorState } from '../actor.js'
-import type { DeciderWord } from '../deciders.js'
+import { type DeciderWord, stripeCount } from '../deciders.js'
 import type { AdaptiveTimeout } from './adaptive-timeout.js'
 import type { Receiving, Sweep, Transfer } from './handoff/state.js'
 import type { PeerWalk } from './peer-walk-state.js'
@@ -148,6 +148,8 @@ export interface Term {
   readonly open: Map<Key, PendingPut>
   /** Keys whose latest version may be on too few disks, because its put failed. */
   readonly doubted: Set<Key>
+  /** The number of entries in `open` and `doubted`, by stripe. */
+  readonly unfinished: Uint32Array
   /** For the first keys that this term has written, the versions that it found (inheritance.ts). */
   readonly inherited: Map<Key, Context>
 }
@@ -160,6 +162,7 @@ export function noTerm(): Term {
     leavesSince: 0,
     open: new Map(),
     doubted: new Set(),
+    unfinished: new Uint32Array(stripeCount),
     inherited: new Map(),
   }
 }

@@ -16,7 +16,7 @@ import type { StoredObject, Timestamp } from '../../core/versions/object.js'
 import { nextTimestamp } from '../../core/versions/timestamp.js'
 import { isHealthy } from '../active-preference.js'
 import type { VnodeTurn } from '../actor.js'
-import { type DeciderWord, deciderWord, nodeIn, noneYet, timestampIn } from '../deciders.js'
+import { type DeciderWord, deciderWord, nodeIn, noneYet, stripeOf, timestampIn } from '../deciders.js'
 import type { PendingPut } from './pending.js'
 import type { Term, VnodeState } from './state.js'
 
@@ -91,6 +91,7 @@ function takeWord(state: VnodeState, { priorRead }: Put, word: DeciderWord, turn
   term.leavesSince = 0
   term.open.clear()
   term.doubted.clear()
+  term.unfinished.fill(0)
   term.inherited.clear()
   turn.deciders.publishTerm(self.partition, stamp, term.strayUntil)
 }
@@ -100,30 +101,28 @@ function takeWord(state: VnodeState, { priorRead }: Put, word: DeciderWord, turn
  * stored or sent. Returns false if the version must not be created: another node has taken the word, or the
  * request's deadline has passed.
  */
-export function raiseWord(
-  { self, term, lastStamp }: VnodeState,
-  { deadline }: Envelope,
-  turn: VnodeTurn,
-): boolean {
+export function raiseWord(state: VnodeState, { deadline, message }: Envelope, turn: VnodeTurn): boolean {
+  const { self, term, lastStamp } = state
   if (term.word === undefined) return false
+  const { exact, hash } = message as Put
+  if (exact) turn.deciders.openStripe(self.partition, hash, term.since)
   const raised = deciderWord(lastStamp, self.node)
-  if (!turn.deciders.replace(self.partition, term.word, raised)) return false
-  term.word = raised
-  // The thread may have hung since the turn began. A client that timed out in the meantime may have read the
-  // key from shared memory, and concluded that its write will never take effect.
-  return deadline === 0 || turn.readClock() <= deadline
+  if (turn.deciders.replace(self.partition, term.word, raised)) {
+    term.word = raised
+    // The thread may have hung since the turn began. A client that timed out in the meantime may have read
+    // the key from shared memory, and concluded that its write will never take effect.
+    if (deadline === 0 || turn.readClock() <= deadline) return true
+  }
+  publishIfSettled(state, hash, turn)
+  return false
 }
 
 /**
- * Lets gateways answer gets of exact buckets from shared memory, unless a write of this term to such a bucket
+ * Lets exact gets of this hash's stripe use shared memory, unless an exact write of this term to the stripe
  * is pending or may be on too few disks ("in doubt").
  */
-export function publishIfSettled({ self, term }: VnodeState, turn: VnodeTurn): void {
-  if (term.word !== undefined && isSettled(term)) turn.deciders.publishSettled(self.partition, term.word)
-}
-
-function isSettled({ open, doubted }: Term): boolean {
-  return open.size === 0 && doubted.size === 0
+function publishIfSettled({ self, term }: VnodeState, hash: number, turn: VnodeTurn): void {
+  if (term.unfinished[stripeOf(hash)] === 0) turn.deciders.settleStripe(self.partition, hash, term.since)
 }
 
 /**
@@ -139,21 +138,36 @@ export function isInTerm({ self, term }: VnodeState, since: Timestamp, turn: Vno
  * (conditional-puts.ts).
  */
 export function notePutStarted({ term }: VnodeState, put: PendingPut): void {
-  const { key, exact } = put.envelope.message as Put
-  if (exact && put.term === term.since) term.open.set(key, put)
+  const { key, hash, exact } = put.envelope.message as Put
+  if (!exact || put.term !== term.since) return
+  if (!term.open.has(key)) countUnfinished(term, hash, 1)
+  term.open.set(key, put)
+}
+
+/** Records that the key's latest version may be on too few disks. */
+export function noteDoubted({ term }: VnodeState, { key, hash }: Put): void {
+  if (!term.doubted.has(key)) countUnfinished(term, hash, 1)
+  term.doubted.add(key)
+}
+
+function countUnfinished({ unfinished }: Term, hash: number, change: number): void {
+  const stripe = stripeOf(hash)
+  unfinished[stripe] = (unfinished[stripe] as number) + change
 }
 
 /** Records the outcome of a put. `isKept` means that w replicas have the version on disk. */
 export function notePutEnded(state: VnodeState, put: PendingPut, isKept: boolean, turn: VnodeTurn): void {
-  const { key } = put.envelope.message as Put
+  const message = put.envelope.message as Put
+  const { key, hash } = message
   const { term } = state
   if (term.open.get(key) !== put) return
   term.open.delete(key)
-  if (isKept) term.doubted.delete(key)
-  else term.doubted.add(key)
+  countUnfinished(term, hash, -1)
+  if (!isKept) noteDoubted(state, message)
+  else if (term.doubted.delete(key)) countUnfinished(term, hash, -1)
   // A new term treats all existing versions as in doubt, so it needs no list of them.
   if (term.doubted.size > doubtedMax) releaseWord(state, turn)
-  publishIfSettled(state, turn)
+  publishIfSettled(state, hash, turn)
 }
 
 /**

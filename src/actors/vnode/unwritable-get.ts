@@ -28,7 +28,7 @@ import { successorFor } from './handoff/source.js'
 import { addPending, type UnwritableGet } from './pending.js'
 import { isIntact } from './placement.js'
 import type { VnodeState } from './state.js'
-import { isInTerm, raiseWord, refuseAsNonDecider } from './term.js'
+import { isInTerm, noteDoubted, raiseWord, refuseAsNonDecider } from './term.js'
 
 /** After this time, another get of the key assumes that a message was lost, and starts over. */
 const lostMs: Millis = 1_000
@@ -151,7 +151,7 @@ function pinVersion(
   const object = encodeObject(renewed(state, message, logged ?? newTombstone(state), turn), hash)
   if (!raiseWord(state, waiting.at(-1) as Envelope, turn)) return
   // The first request that can write makes the version durable on w primaries.
-  state.term.doubted.add(key)
+  noteDoubted(state, message)
   // The pinned version need not descend from the one that this term inherited.
   state.term.inherited.delete(key)
   const copy = { type: 'pin', key, hash, object } as const

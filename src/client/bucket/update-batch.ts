@@ -15,7 +15,6 @@ import { isSameVersion } from '../../transactions/exact-keys.js'
 import type { ContextToken, KeyInput } from '../api/api.js'
 import { traced } from '../cluster/diagnostics.js'
 import { isCatchingUp } from '../home/catching-up.js'
-import { isDecidedByHome } from '../home/exact/route.js'
 import { CallTicket } from '../requests/call-window.js'
 import { isServed, keyFailure } from '../requests/failure.js'
 import { pace } from '../requests/pace.js'
@@ -23,7 +22,7 @@ import { markUnsent, type PutOutcome, sendForAll } from '../requests/queued-writ
 import { isShed, shedError } from '../requests/refusals.js'
 import { StepDeadline } from '../requests/window/deadline.js'
 import type { KeyQueue } from '../requests/write-queue.js'
-import { type FoundObject, readForWrite, readUnconfirmed, valuesIn } from './read-object.js'
+import { type FoundObject, readForWrite, readShared, readUnconfirmed, valuesIn } from './read-object.js'
 import { type Invocation, UpdateCall, type Version } from './update.js'
 import { briefWaitMs, UpdateWaitlist } from './update-waitlist.js'
 
@@ -217,7 +216,7 @@ class UpdateBatch {
     await this.write(steps, base)
   }
 
-  /** Whether this host's copy is current. An update that writes nothing has no put to check that. */
+  /** Whether an unconfirmed version is current. An update that writes nothing has no put to check that. */
   private async confirm(base: Version): Promise<boolean> {
     this.wasStale = !isSameVersion(base.object, (await this.readByMessages()).object)
     base.mayBeStale = this.wasStale
@@ -322,17 +321,18 @@ class UpdateBatch {
     return context && writes.bucket.sourceOf(key).token(context, hash, read?.fastest ?? 0)
   }
 
-  /** Even an exact bucket may be read from shared memory here, because the put checks what was read. */
+  /** If an exact key's version may not be final, the round still uses it, and its put or `confirm` checks it. */
   private readShared(): Version | undefined {
     const { writes, userKey, isExplained } = this.first
     const { core, keys, bucket } = writes
+    const { properties } = bucket
     if (isExplained || isCatchingUp(core.current, bucket.name)) return undefined
-    const mayBeStale = isDecidedByHome(bucket.properties)
-    if (mayBeStale && (this.wasStale || this.updates.some(({ triesLeft }) => triesLeft <= 1)))
-      return undefined
     const begunAt = core.current.meter.beginGets()
     keys.prepare(userKey)
-    const found = readUnconfirmed(core, bucket.properties, keys.words)
+    let found = readShared(core, properties, keys.words)
+    const mayBeStale = found === undefined && properties.exact === true
+    if (mayBeStale && !this.wasStale && this.updates.every(({ triesLeft }) => triesLeft > 1))
+      found = readUnconfirmed(core, properties, keys.words)
     if (found === undefined) return undefined
     core.current.meter.countSharedGet(keys.counts, valuesIn(found.object))
     core.current.meter.endGets(begunAt)

@@ -34,6 +34,7 @@ export function sharedReadsOf(
   return new SharedReads(gateway, {
     serving: world.serving,
     changed: world.deciders.changed,
+    deciders: world.deciders,
     status: statusTableOf(nodes),
     front: front && { memory: front, thread: supervisorThread, wake },
     memoryOf: (node) => nodes.get(node)?.memory,

@@ -3,8 +3,10 @@
 // have.
 
 import { BucketKeys } from '../../client/bucket/bucket-keys.js'
+import { readValue } from '../../client/bucket/read-object.js'
 import type { ClusterCore } from '../../client/cluster/core.js'
 import { isCatchingUp } from '../../client/home/catching-up.js'
+import { isDecidedByHome } from '../../client/home/exact/route.js'
 import { isRaw } from '../../client/values/codec.js'
 import { KeyWords } from '../../core/ring/key-words.js'
 import { expiryOfLatest, findLatest, ValuePlace } from '../../core/versions/encoded-object.js'
@@ -45,7 +47,7 @@ export class ValueReads {
   expect(keys: readonly Uint8Array[]): void {
     const { core } = this
     const { shared, generations } = core.current
-    const { r } = core.current.propertiesOf(this.name)
+    const { n, r, exact } = core.current.propertiesOf(this.name)
     if (shared === undefined) return
     this.changes = generations.changes
     this.next = 0
@@ -57,7 +59,7 @@ export class ValueReads {
       this.keys.prepare(key)
       place.key = key
       place.words.copyFrom(this.keys.words)
-      shared.expect(place.words.hash, r)
+      shared.expect(place.words.hash, exact === true ? n : r)
     }
     shared.load()
   }
@@ -77,8 +79,8 @@ export class ValueReads {
   read(key: Uint8Array): Uint8Array | null | undefined {
     const { core, keys } = this
     const { meter, shared, requests } = core.current
-    const { n, r, w, exact } = core.current.propertiesOf(this.name)
-    if (shared === undefined || requests.refuses(undefined) || exact === true) return undefined
+    const properties = core.current.propertiesOf(this.name)
+    if (shared === undefined || requests.refuses(undefined) || isDecidedByHome(properties)) return undefined
     if (isCatchingUp(core.current, this.name)) return undefined
     const begunAt = meter.beginGets()
     const expected = this.takeExpected(key)
@@ -86,7 +88,7 @@ export class ValueReads {
     // The GET may have waited for an earlier write since its memory was prefetched.
     else shared.checkView()
     const words = expected ?? keys.words
-    const found = shared.readValue(words, n, r, w, expected !== undefined)
+    const found = readValue(shared, properties, words, properties.r, expected !== undefined)
     if (found === undefined) return undefined
     const value = found === absent ? null : valueIn(shared.copy, this.place)
     if (value === undefined) return undefined

@@ -1,6 +1,7 @@
 // The ownership word of each partition, and what its decider has published (actors/deciders.ts), in shared
 // memory. The table is created whenever the cluster is opened. A relayed copy of the table has only the
-// ownership words, so no term is ever settled in it. The two tables of quorums precede the words.
+// ownership words, so no term is ever settled in it. The two tables of quorums and the nodes' unsynced
+// timestamps precede the words.
 //
 // Invariant: the initial timestamps are greater than every timestamp that a node has stored.
 
@@ -10,28 +11,39 @@ import {
   deciderWord,
   noneYet,
   type SettledTerm,
+  stripeCount,
+  stripeOf,
   timestampIn,
 } from '../../actors/deciders.js'
 import { bucketOf } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
 import { createSharedMemory } from '../../base/system/shared-memory.js'
-import type { Key, Millis, Partition } from '../../base/units.js'
+import type { Key, Millis, NodeId, Partition } from '../../base/units.js'
 import type { BucketQuorums } from '../../core/quorum/transition.js'
 import type { Timestamp } from '../../core/versions/object.js'
 import { NameTable, tableBytes } from './name-table.js'
 import { QuorumTable } from './quorum-table.js'
 
-/** Each ownership word has its own cache line, because partitions have different deciders. */
-const wordBytes = 64
-const wordsApart = wordBytes / 8
-/** Offsets of the published values within the cache line, in 64-bit words. */
-const settledOffset = 1
-const sinceOffset = 2
-const strayUntilOffset = 3
-const endedOffset = 4
+/** Offsets within a partition's words. Its first cache line starts with the ownership word. */
+const sinceOffset = 1
+const strayUntilOffset = 2
+const endedOffset = 3
+/** A stripe's word is the start of the last term that opened it, or 0 once that term has settled it. */
+const stripesOffset = 8
+const wordsApart = stripesOffset + stripeCount
+const wordBytes = wordsApart * 8
+
+const lineBytes = 64
+const nodeIds = noneYet + 1
+const allSynced = BigInt(Number.MAX_SAFE_INTEGER)
 
 const changedAt = tableBytes(limits.managedBucketsMax)
-const wordsAt = Math.ceil((changedAt + tableBytes(limits.changedBucketsMax)) / wordBytes) * wordBytes
+const unsyncedAt = Math.ceil((changedAt + tableBytes(limits.changedBucketsMax)) / lineBytes) * lineBytes
+const wordsAt = unsyncedAt + nodeIds * 8
+
+function stripeAt(partition: Partition, hash: number): number {
+  return partition * wordsApart + stripesOffset + stripeOf(hash)
+}
 
 export function createDeciderTable(partitions: number): SharedArrayBuffer {
   return createSharedMemory('decider table', wordsAt + partitions * wordBytes)
@@ -44,17 +56,26 @@ export class DeciderTable implements Deciders {
   readonly changed: QuorumTable
   private readonly words: BigInt64Array
   private readonly halves: Int32Array
+  private readonly unsynced: BigInt64Array
   private readonly quorums: NameTable
+  /** Reads ask for the quorums of the same prefix again and again. */
+  private lastKey = ''
+  private lastBucket = ''
 
   constructor(memory: SharedArrayBuffer) {
     this.halves = new Int32Array(memory, wordsAt, (memory.byteLength - wordsAt) / 4)
     this.words = new BigInt64Array(memory, wordsAt, (memory.byteLength - wordsAt) / 8)
+    this.unsynced = new BigInt64Array(memory, unsyncedAt, nodeIds)
     this.changed = new QuorumTable(memory, changedAt)
     this.quorums = new NameTable(memory, limits.managedBucketsMax)
   }
 
   quorumsOf(key: Key): BucketQuorums | undefined {
-    const packed = this.quorums.numberOf(bucketOf(key))
+    if (key !== this.lastKey) {
+      this.lastKey = key
+      this.lastBucket = bucketOf(key)
+    }
+    const packed = this.quorums.numberOf(this.lastBucket)
     return packed === 0 ? undefined : { n: packed >>> 16, r: (packed >>> 8) & 0xff, w: packed & 0xff }
   }
 
@@ -64,11 +85,18 @@ export class DeciderTable implements Deciders {
     if (this.quorums.numberOf(bucket) !== packed) this.quorums.set(bucket, packed)
   }
 
-  /** Initializes the table before the first node starts, with the highest timestamp stored by any node. */
+  /**
+   * Initializes the table before the first node starts, with the highest timestamp stored by any node. Each
+   * partition begins in a term that has no decider, no writes and no stray copies.
+   */
   startAbove(stamp: Timestamp): void {
-    const first = deciderWord(Math.floor(stamp) + 1, noneYet)
-    for (let at = 0; at < this.words.length; at++)
-      Atomics.store(this.words, at, at % wordsApart === 0 ? first : 0n)
+    const since = Math.floor(stamp) + 1
+    this.unsynced.fill(0n)
+    this.words.fill(0n)
+    for (let at = 0; at < this.words.length; at += wordsApart) {
+      Atomics.store(this.words, at, deciderWord(since, noneYet))
+      Atomics.store(this.words, at + sinceOffset, BigInt(since))
+    }
   }
 
   read(partition: Partition): DeciderWord {
@@ -88,8 +116,9 @@ export class DeciderTable implements Deciders {
   }
 
   publishTerm(partition: Partition, since: Timestamp, strayUntil: Millis): void {
-    this.raise(partition * wordsApart + sinceOffset, BigInt(since))
+    // A reader that finds the new term must also find how long its stray copies last.
     this.raise(partition * wordsApart + strayUntilOffset, BigInt(Math.ceil(strayUntil)))
+    this.raise(partition * wordsApart + sinceOffset, BigInt(since))
   }
 
   private raise(at: number, value: bigint): void {
@@ -100,18 +129,34 @@ export class DeciderTable implements Deciders {
     }
   }
 
-  publishSettled(partition: Partition, word: DeciderWord): void {
-    Atomics.store(this.words, partition * wordsApart + settledOffset, word)
+  openStripe(partition: Partition, hash: number, since: Timestamp): void {
+    this.raise(stripeAt(partition, hash), BigInt(since))
   }
 
-  settledAt(partition: Partition, word: DeciderWord): SettledTerm | undefined {
+  settleStripe(partition: Partition, hash: number, since: Timestamp): void {
+    Atomics.compareExchange(this.words, stripeAt(partition, hash), BigInt(since), 0n)
+  }
+
+  /** The order of the loads matters (test/models/exact-gets.ts). */
+  settledTerm(partition: Partition, hash: number): SettledTerm | undefined {
     const { words } = this
     const at = partition * wordsApart
-    if (Atomics.load(words, at + settledOffset) !== word) return undefined
+    const word = this.read(partition)
+    const openedIn = Atomics.load(words, stripeAt(partition, hash))
     // These may belong to a later term already, which only makes the reader more cautious.
-    const since = Number(Atomics.load(words, at + sinceOffset))
+    const since = Atomics.load(words, at + sinceOffset)
+    if (openedIn >= since) return undefined
     const strayUntil = Number(Atomics.load(words, at + strayUntilOffset))
-    return { since, until: timestampIn(word), strayUntil }
+    return { since: Number(since), until: timestampIn(word), strayUntil }
+  }
+
+  publishUnsynced(node: NodeId, stamp: Timestamp): void {
+    Atomics.store(this.unsynced, node, Number.isFinite(stamp) ? BigInt(Math.floor(stamp)) : allSynced)
+  }
+
+  areSynced(nodes: readonly NodeId[], stamp: Timestamp): boolean {
+    for (const node of nodes) if (Number(Atomics.load(this.unsynced, node)) <= stamp) return false
+    return true
   }
 
   /**

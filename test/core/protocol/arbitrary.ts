@@ -135,7 +135,13 @@ export const generators = {
       pw: small,
       fallbackFor: small,
       priorRead: optional(
-        fc.record({ object: optional(bytes), travelEnd: millis, term: whole, isAgreed: fc.boolean() }),
+        fc.record({
+          object: optional(bytes),
+          travelEnd: millis,
+          term: whole,
+          isAgreed: fc.boolean(),
+          isSyncedOnAll: fc.boolean(),
+        }),
       ),
       clockEntriesMax: small,
       attempt: optional(attempt),

@@ -55,3 +55,27 @@ it('the decider table can be copied incrementally', () => {
   }
   expect(deciders.changedSince(known)).toEqual([])
 })
+
+it('a stripe is unsettled only in the term that has opened it, which alone can settle it', () => {
+  const deciders = table()
+  const [former, current] = [stamp + 5, stamp + 9]
+  deciders.publishTerm(3, former, 0)
+  deciders.openStripe(3, 17, former)
+  expect(deciders.settledTerm(3, 17)).toBeUndefined()
+  expect(deciders.settledTerm(3, 18)).toMatchObject({ since: former })
+  deciders.publishTerm(3, current, 700)
+  expect(deciders.settledTerm(3, 17)).toMatchObject({ since: current, strayUntil: 700 })
+  deciders.openStripe(3, 17, current)
+  deciders.openStripe(3, 17, former)
+  deciders.settleStripe(3, 17, former)
+  expect(deciders.settledTerm(3, 17)).toBeUndefined()
+  deciders.settleStripe(3, 17, current)
+  expect(deciders.settledTerm(3, 17)).toMatchObject({ since: current })
+})
+
+it('a copy of the decider table has no settled term and no synced node', () => {
+  const copy = new DeciderTable(createDeciderTable(8))
+  copy.adopt(table().changedSince([]))
+  expect(copy.settledTerm(3, 17)).toBeUndefined()
+  expect(copy.areSynced([1], 1)).toBe(false)
+})

@@ -75,7 +75,7 @@ class Scenario {
       if (copy !== undefined) found = merge(found, copy, 'last-write-wins')
     }
     const object = found && encodeObject(found, hashOf(world.ring, internalKey(key)))
-    return { object, travelEnd: world.now() + 60_000, term, isAgreed: false }
+    return { object, travelEnd: world.now() + 60_000, term, isAgreed: false, isSyncedOnAll: false }
   }
 
   /** Sends the decider a put that only wins when the key has no value. */
@@ -144,7 +144,7 @@ class Scenario {
   take(node: NodeId): void {
     const { world, partition } = this
     const term = timestampIn(world.deciders.read(partition))
-    const wish = { object: undefined, travelEnd: 0, term, isAgreed: false }
+    const wish = { object: undefined, travelEnd: 0, term, isAgreed: false, isSyncedOnAll: false }
     expect(this.put(node, '', wish)).toMatchObject({ code: 'decider-changed' })
     expect(nodeIn(world.deciders.read(partition))).toBe(node)
   }

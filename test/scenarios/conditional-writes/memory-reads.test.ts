@@ -1,11 +1,13 @@
 // The gateway reads the replicas of an exact bucket from shared memory: before a decision, and to answer a
-// get while the decider's term is settled. Each scenario fails if one of the rules in memory-read.ts is left
+// get while the key's stripe is settled. Each scenario fails if one of the rules in memory-read.ts is left
 // out.
 
 import { describe, expect, it } from 'vitest'
-import { deciderWord, nodeIn, timestampIn } from '../../../dist/actors/deciders.js'
+import { deciderWord, nodeIn, stripeOf, timestampIn } from '../../../dist/actors/deciders.js'
+import { limits } from '../../../dist/base/limits.js'
 import type { NodeId } from '../../../dist/base/units.js'
-import { textsOf } from '../../../dist/lab/sim/client.js'
+import { hashOf } from '../../../dist/core/ring/ring.js'
+import { internalKey, textsOf } from '../../../dist/lab/sim/client.js'
 import type { World } from '../../../dist/lab/sim/world.js'
 import type { WorldOptions } from '../../../dist/lab/sim/world-options.js'
 import {
@@ -16,6 +18,7 @@ import {
   partitionOfKey,
   put,
   separate,
+  settle,
   startWorld,
   values,
 } from '../../lab/sim/helpers.js'
@@ -48,10 +51,18 @@ function appoint(world: World, node: NodeId): void {
   world.deciders.replace(partition, word, deciderWord(timestampIn(word) + 1, node))
 }
 
-/** Returns another key of the same partition as 'k'. */
-function neighbor(world: World): string {
-  const keys = Array.from({ length: 100 }, (_, at) => `other ${at}`)
-  return keys.find((key) => partitionOfKey(world, key) === partitionOfKey(world, 'k')) as string
+/** Returns another key of the same partition as 'k', in the same stripe or in a different one. */
+function neighbor(world: World, sharesStripe = true): string {
+  const stripe = (key: string) => stripeOf(hashOf(world.ring, internalKey(key)))
+  for (let at = 0; ; at++) {
+    const key = `other ${at}`
+    const isNear = partitionOfKey(world, key) === partitionOfKey(world, 'k')
+    if (isNear && (stripe(key) === stripe('k')) === sharesStripe) return key
+  }
+}
+
+function stampAt(world: World, node: NodeId): number {
+  return copyAt(world, node, 'k')?.siblings[0]?.stamp as number
 }
 
 describe('the read before a decision', () => {
@@ -113,7 +124,7 @@ describe('an exact get', () => {
     expect(values(world, 'k', read)).toEqual(['second'])
   })
 
-  it('asks the decider while a write of the partition is in doubt, until that key has been read', () => {
+  it('asks the decider while a write of the stripe is in doubt, until that key has been read', () => {
     const world = start()
     const other = neighbor(world)
     mustPut(world, other, 'first', exact)
@@ -127,11 +138,78 @@ describe('an exact get', () => {
     expect(requestsDuring(world, () => values(world, other, read))).toEqual([])
   })
 
+  it('needs no message beside an open write of another stripe', () => {
+    const world = start()
+    const other = neighbor(world, false)
+    mustPut(world, other, 'first', exact)
+    for (const replica of [2, 3]) world.network.clog(replica, 1, 200)
+    world.client.put('k', 'open', exact)
+    world.pass(20)
+    expect(requestsDuring(world, () => expect(values(world, other, read)).toEqual(['first']))).toEqual([])
+  })
+
+  it('asks the decider until the last open write of its stripe has ended', () => {
+    const world = start()
+    const other = neighbor(world)
+    mustPut(world, 'k', 'first', exact)
+    const hash = hashOf(world.ring, internalKey('k'))
+    const isSettled = () => world.deciders.settledTerm(partitionOfKey(world, 'k'), hash) !== undefined
+    for (const replica of [2, 3]) world.network.clog(replica, 1, 50)
+    const first = world.client.put(other, 'ends first', exact)
+    world.pass(20)
+    for (const replica of [2, 3]) world.network.clog(1, replica, 200)
+    const second = world.client.put('k', 'ends last', exact)
+    expect(answerOf(world, first).type).toBe('put-answered')
+    expect(isSettled()).toBe(false)
+    expect(answerOf(world, second).type).toBe('put-answered')
+    expect(isSettled()).toBe(true)
+  })
+
+  it.each([0, 1])('writes nothing after a crash, when read through gateway %i', (via) => {
+    const world = start()
+    mustPut(world, 'k', 'first', exact)
+    world.crashAndRestart('process', 1)
+    settle(world)
+    drainHints(world)
+    world.pass(2_000)
+    const before = stampAt(world, 1)
+    expect(values(world, 'k', { ...read, ...(via > 0 && { via }) })).toEqual(['first'])
+    const refused = put(world, 'k', 'second', { ...exact, condition: 'absent' })
+    expect(refused).toMatchObject({ code: 'condition-failed' })
+    expect(nodes.map((node) => stampAt(world, node))).toEqual([before, before, before])
+  })
+
+  it('rewrites a version of an earlier term that a replica has not fsynced yet', () => {
+    const world = start()
+    mustPut(world, 'k', 'first', exact)
+    world.pass(20)
+    const stamp = stampAt(world, 3)
+    expect([1, 2, 3].map((node) => world.deciders.areSynced([node], stamp))).toEqual([true, true, false])
+    world.pass(2_000)
+    expect(world.deciders.areSynced(nodes, stamp)).toBe(true)
+    world.crashAndRestart('process', 1)
+    settle(world)
+    drainHints(world)
+    world.deciders.publishUnsynced(3, stamp)
+    expect(values(world, 'k', read)).toEqual(['first'])
+    expect(stampAt(world, 1)).toBeGreaterThan(stamp)
+  })
+
+  it('needs no message for a version of an earlier term once no stray copy can arrive', () => {
+    const world = start()
+    mustPut(world, 'k', 'first', exact)
+    appoint(world, 2)
+    mustPut(world, neighbor(world), 'starts the term', exact)
+    world.pass(limits.transitMsMax + 1)
+    expect(requestsDuring(world, () => expect(values(world, 'k', read)).toEqual(['first']))).toEqual([])
+  })
+
   it('first rewrites a version of an earlier term, so that an unfinished later version loses', () => {
     const world = start()
     mustPut(world, 'k', 'first', exact)
     appoint(world, 2)
     mustPut(world, neighbor(world), 'starts the term', exact)
+    world.pass(2_000)
     expect(requestsDuring(world, () => values(world, 'k', read))).toEqual(['put'])
     expect(requestsDuring(world, () => values(world, 'k', read))).toEqual([])
   })

@@ -100,8 +100,7 @@ class ClusterConnection implements Connection {
 
   get(key: string, receiver: Receiver<Found>): void {
     const name = this.prefix + key
-    // In an exact bucket, only `get` is linearizable.
-    const found = this.properties.exact ? undefined : this.bucket.getSync(name)
+    const found = this.bucket.getSync(name)
     if (found === undefined) forward(this.bucket.get(name), receiver)
     else receiver.resolve(found)
   }
