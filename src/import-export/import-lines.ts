@@ -138,7 +138,7 @@ async function replace(
   await writeWithRetries(async () => {
     const { context, count } = await raw
       .get(key)
-      .then((old) => ({ context: old.context, count: old.values.length }))
+      .then((old) => ({ context: raw.properties.exact ? undefined : old.context, count: old.values.length }))
     // A retry may find the value of its own first attempt.
     existed ??= count > 0
     // Puts with the same context become siblings. They run in order, so that the last one is the newest.

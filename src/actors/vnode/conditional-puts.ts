@@ -14,6 +14,7 @@ import {
   expiryTime,
   isInquiry,
   isRead,
+  needsUnchanged,
   type Put,
   type PutFailed,
   type PutResponse,
@@ -98,12 +99,12 @@ export function unmetCondition(
   wall: Millis,
 ): PutFailed | undefined {
   const { condition, change } = message
-  if (condition === 'unchanged' && !isUnchanged(message, local, wall))
-    return failed('condition-failed', { changed: true })
   const live = local === undefined ? [] : liveSiblings(local, wall)
   if (condition === 'absent' && live.length > 0) return failed('condition-failed', { exists: true })
   const mustExist = condition === 'present' || change === 'touch'
   if (mustExist && live.length === 0) return failed('condition-failed', { exists: false })
+  if (needsUnchanged(message) && !isUnchanged(message, local, wall))
+    return failed('condition-failed', { changed: true })
   return undefined
 }
 

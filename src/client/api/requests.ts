@@ -59,7 +59,8 @@ export interface WriteOptions extends RequestOptions {
   readonly explain?: boolean | undefined
   /**
    * The context from an earlier get or put of this key. The write replaces exactly the versions that it
-   * covers. Without a context, a put in a bucket with siblings adds another sibling.
+   * covers. In an exact bucket, the write fails with `condition-failed` if the key has been written since.
+   * Without a context, a put in a bucket with siblings adds another sibling.
    */
   readonly context?: ContextToken | undefined
   /**

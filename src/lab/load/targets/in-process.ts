@@ -118,7 +118,9 @@ class ClusterConnection implements Connection {
     context: string | undefined,
     receiver: Receiver<unknown>,
   ): void {
-    const options = ttl === undefined && context === undefined ? undefined : { ttl, context }
+    // An exact bucket would refuse the put after a concurrent write, which the load does not retry.
+    const seen = this.properties.exact ? undefined : context
+    const options = ttl === undefined && seen === undefined ? undefined : { ttl, context: seen }
     forward(this.bucket.put(this.prefix + key, value, options), receiver)
   }
 

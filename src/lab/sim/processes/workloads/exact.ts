@@ -71,7 +71,9 @@ export class ExactWorkload implements Workload {
       if (wanted === undefined || wanted.condition === 'none')
         return id === nothing ? bucket.delete(key) : bucket.put(key, id)
       this.conditions.set(call, wanted)
-      return bucket.put(key, id, { condition: wanted.condition, context })
+      // A context implies the condition `unchanged`.
+      const isImplied = context !== undefined && id % 2 === 0
+      return bucket.put(key, id, isImplied ? { context } : { condition: wanted.condition, context })
     })
   }
 
