@@ -47,6 +47,11 @@ export function isAlive(known: KnownNodes, node: NodeId): boolean {
   return acceptsWrites(known, node) || known.nodes[node]?.state === 'full'
 }
 
+/** Returns a number that is lower the longer the node has been healthy. */
+export function lastFaultOf({ nodes }: KnownNodes, node: NodeId): number {
+  return nodes[node]?.lastFault ?? 0
+}
+
 /** Whether the node has died or restarted since this start count, and so has lost the requests sent to it. */
 export function hasDiedOrRestarted(known: KnownNodes, node: NodeId, startCount: number): boolean {
   return !isAlive(known, node) || startCountOf(known, node) !== startCount
@@ -118,4 +123,26 @@ export function coordinatorOf(
     if (firstHealthy === undefined && healthy) firstHealthy = node
   }
   return firstHealthy ?? firstLive
+}
+
+/**
+ * Orders the primaries for an exact write, which the first w of them log: those that have been healthy
+ * longest, and among equals the lowest numbers. The order is the same in every partition, so concurrent
+ * writes share a few large group commits instead of using the logs of all nodes.
+ */
+export function inLogOrder(known: KnownNodes, primaries: readonly NodeId[]): NodeId[] {
+  // For three nodes, an insertion sort is several times as fast as the built-in one.
+  const sorted = primaries.slice()
+  for (let at = 1; at < sorted.length; at++) {
+    const node = sorted[at] as NodeId
+    let to = at
+    for (; to > 0 && precedes(known, node, sorted[to - 1] as NodeId); to--)
+      sorted[to] = sorted[to - 1] as NodeId
+    sorted[to] = node
+  }
+  return sorted
+}
+
+function precedes(known: KnownNodes, node: NodeId, other: NodeId): boolean {
+  return (lastFaultOf(known, node) - lastFaultOf(known, other) || node - other) < 0
 }

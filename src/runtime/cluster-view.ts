@@ -1,5 +1,5 @@
 // The ring and the node states as one thread knows them. The view broadcasts each change to the thread's
-// actors, and marks the nodes that the thread suspects.
+// actors, marks the nodes that the thread suspects, and records in which order nodes were last unhealthy.
 
 import { assert } from '../base/assert.js'
 import type { NodeId } from '../base/units.js'
@@ -15,6 +15,8 @@ export class ClusterView {
   announced: NodesChanged | undefined
   /** The epoch of the first ring if a change was then in progress, and otherwise 0. */
   bornInChange = 0
+  private readonly lastFaults = new Map<NodeId, number>()
+  private faults = 0
 
   constructor(
     private readonly thread: NodeId,
@@ -68,13 +70,16 @@ export class ClusterView {
     this.broadcast({ to: self, from: self, request: 0, deadline: 0, message })
   }
 
-  /** Returns the supervisor's node states, with the nodes that this thread suspects marked as such. */
+  /** Returns the supervisor's node states, with this thread's suspicions and the faults that it has seen. */
   private withSuspicions(message: NodesChanged): NodesChanged {
-    const nodes = message.nodes.map((view) =>
-      view.state === 'up' && this.router.suspicion.isSuspected(view.node)
-        ? ({ ...view, state: 'suspected' } as const)
-        : view,
-    )
+    this.faults++
+    const nodes = message.nodes.map((view) => {
+      const isSuspected = view.state === 'up' && this.router.suspicion.isSuspected(view.node)
+      const state = isSuspected ? 'suspected' : view.state
+      if (state !== 'up' && state !== 'starting') this.lastFaults.set(view.node, this.faults)
+      const lastFault = this.lastFaults.get(view.node)
+      return lastFault === undefined ? view : { ...view, state, lastFault }
+    })
     return { ...message, nodes }
   }
 }

@@ -11,9 +11,9 @@ import type { Envelope } from '../../core/protocol/envelope.js'
 import { coordinatorSilentMs, type Hurry, outcomeWaitMs, type Put } from '../../core/protocol/write.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import { partitionOf, type Ring } from '../../core/ring/ring.js'
-import { isHealthy } from '../active-preference.js'
+import { inLogOrder, isHealthy } from '../active-preference.js'
 import type { GatewayTurn } from '../actor.js'
-import { inLogOrder, nodeIn, timestampIn } from '../deciders.js'
+import { nodeIn, timestampIn } from '../deciders.js'
 import { askToTakeOver } from './ask-decider.js'
 import { fail } from './pending-requests.js'
 import type { GatewayState, PendingDecision } from './state.js'
@@ -37,7 +37,7 @@ export function replaceDecider(
   if (pending.choice.decider === state.self.node) return
   const put = pending.envelope.message as Put
   const healthy = healthyQuorum(state, ring, put)
-  const [successor] = put.exact ? inLogOrder(healthy) : healthy
+  const [successor] = put.exact ? inLogOrder(state, healthy) : healthy
   if (successor === undefined) return
   const word = turn.deciders.read(partitionOf(ring, put.hash))
   if (nodeIn(word) !== pending.choice.decider)

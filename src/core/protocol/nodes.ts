@@ -25,6 +25,8 @@ export interface NodeView {
   readonly state: NodeState
   /** The node's start count, beginning at 1. When it changes, all requests pending on the node are lost. */
   readonly generation: number
+  /** Added by each thread: a number that is greater the more recently the node was unhealthy, if it ever was. */
+  readonly lastFault?: number
 }
 
 /** Supervisor to every dispatcher, which notifies its actors. */

@@ -3,7 +3,8 @@
 // Each scenario fails if its rule is removed.
 
 import { expect, it } from 'vitest'
-import { inLogOrder, nodeIn, timestampIn } from '../../../dist/actors/deciders.js'
+import { inLogOrder } from '../../../dist/actors/active-preference.js'
+import { nodeIn, timestampIn } from '../../../dist/actors/deciders.js'
 import { crc32 } from '../../../dist/base/crc.js'
 import { limits } from '../../../dist/base/limits.js'
 import type { NodeId } from '../../../dist/base/units.js'
@@ -54,7 +55,11 @@ class Scenario {
   constructor(nodes = 3) {
     const world = startWorld({ seed: 7, nodes, n: 3, partitions: 8 })
     this.world = world
-    this.nodes = inLogOrder(preference(world, key).slice(0, 3)) as [NodeId, NodeId, NodeId]
+    this.nodes = inLogOrder(world.dispatcher.gateway, preference(world, key).slice(0, 3)) as [
+      NodeId,
+      NodeId,
+      NodeId,
+    ]
     this.partition = partitionOfKey(world, key)
     const { client } = world
     const forward = client.respond
@@ -336,6 +341,7 @@ it('a read of an absent key writes nothing, unless writes of an earlier decider 
   expect(values(world, first, read)).toEqual([])
   expectNoTrace(world, first)
   const [decider] = story.nodes
+  story.take(decider)
   world.kill(decider)
   settle(world)
   story.take(decider)

@@ -2,7 +2,7 @@
 // rule of conditional-puts.ts.
 
 import { expect, it } from 'vitest'
-import { inLogOrder } from '../../../dist/actors/deciders.js'
+import { inLogOrder } from '../../../dist/actors/active-preference.js'
 import { FaultyDisk, noDiskFaults } from '../../../dist/lab/sim/disk.js'
 import { World } from '../../../dist/lab/sim/world.js'
 import type { MemoryStore } from '../../../dist/storage/memory-store.js'
@@ -26,7 +26,10 @@ const read = { conflicts: 'last-write-wins', w: 2 } as const
 
 function begin(seed: number): { readonly world: World; readonly nodes: readonly [number, number, number] } {
   const world = startWorld({ seed, nodes: 3, n: 3, partitions: 8 })
-  return { world, nodes: inLogOrder(preference(world, 'k')) as [number, number, number] }
+  return {
+    world,
+    nodes: inLogOrder(world.dispatcher.gateway, preference(world, 'k')) as [number, number, number],
+  }
 }
 
 it.each(seeds(1, 10))('a version that only one node has does not make a condition fail (%i)', (seed) => {

@@ -17,6 +17,7 @@ import {
   mustPut,
   partitionOfKey,
   put,
+  sendAway,
   separate,
   settle,
   startWorld,
@@ -226,6 +227,33 @@ describe('an exact get', () => {
 })
 
 describe('the deciders of exact buckets', () => {
+  it.each([2, 8])('with %i cores move to the node that has been healthy longest, as do the logs', (cores) => {
+    const world = start({ cores })
+    const keys = Array.from({ length: 30 }, (_, at) => `key ${at}`)
+    const writeAll = () => {
+      for (const key of keys) mustPut(world, key, 'value', exact)
+    }
+    writeAll()
+    for (const node of [1, 2]) {
+      sendAway(world, [node])
+      writeAll()
+      world.spawn(node)
+      settle(world)
+    }
+    const deciders = new Set(keys.map((key) => nodeIn(world.deciders.read(partitionOfKey(world, key)))))
+    expect([...deciders]).toEqual([3])
+    sendAway(world, [1])
+    world.spawn(1)
+    settle(world)
+    drainHints(world)
+    const logging = new Set<NodeId>()
+    world.watch = ({ from, message }) => {
+      if (message.type === 'replicated' && message.level === 'disk') logging.add(from.node)
+    }
+    writeAll()
+    expect([...new Set([3, ...logging])].sort()).toEqual([2, 3])
+  })
+
   it.each([
     [2, [1]],
     [8, [1, 2]],
