@@ -36,6 +36,25 @@ it('a put or delete with the condition "unchanged" is refused after another writ
   }
 })
 
+it('an exact bucket refuses every write whose context has not seen the stored version', async () => {
+  const cluster = await openCluster({ dir: temporary() })
+  const bucket = cluster.bucket<number>('carts', { exact: true })
+  const { context: old } = await bucket.put('k', 1)
+  const { context: current } = await bucket.put('k', 2, { context: old })
+  for (const write of [
+    () => bucket.put('k', 3, { context: old }),
+    () => bucket.put('k', 3, { context: old, condition: 'present' }),
+    () => bucket.put('k', 3, { context: old, keepExpiry: true, returnPrevious: true }),
+    () => bucket.delete('k', { context: old }),
+  ])
+    expect((await expectRefused(write, 'condition-failed')).message).toContain('changed since')
+  expect((await bucket.get('k')).value).toBe(2)
+  await bucket.delete('k', { context: current })
+  await bucket.put('k', 4, { context: old, condition: 'absent' })
+  await bucket.put('k', 5)
+  expect((await bucket.get('k')).value).toBe(5)
+})
+
 it('concurrent updates of one key all take effect', async () => {
   const cluster = await openCluster({ dir: temporary() })
   for (const kind of [{ exact: true }, { conflicts: 'siblings' }] as const) {

@@ -17,18 +17,21 @@ const callsPerKeyMax = 20
 
 type Condition = Pick<ExactRequest, 'condition' | 'expected'>
 
+const readNames = ['get', 'getSync', 'get', 'getMany', 'get', 'readByUpdate']
+
 export class ExactWorkload implements Workload {
   readonly settings = {}
   readonly actions: readonly Action[]
   readonly callsMax = { chain: 60, pipeline: 60 }
   private readonly uses = new Map<string, number>()
+  private reads = 0
   private readonly conditions = new Map<Call, Condition>()
 
   constructor(private readonly context: WorkloadContext) {
     const { history, random } = context
     this.actions = chooseActions(random, [
       [3, (step) => this.write(this.renamed(step), history.newId())],
-      [4, this.read],
+      [4, (step) => this.readSomehow(this.renamed(step))],
       [1, (step) => this.write(this.renamed(step), nothing)],
       [1, (step) => this.write(this.renamed(step), history.newId(), { condition: 'absent', expected: '' })],
       [3, (step) => this.swap(this.renamed(step, 2))],
@@ -57,6 +60,20 @@ export class ExactWorkload implements Workload {
     })
   }
 
+  /** Takes turns among the calls that read one key. In earlier releases, only `get` is linearizable. */
+  private readSomehow(step: Step): Promise<Call> {
+    const { client, key } = step
+    const { history, space } = this.context
+    const name = readNames[this.reads++ % readNames.length] as string
+    if (name === 'get' || client.isPrevious) return this.get(step)
+    return history.record(client, { space, name, key }, async () => {
+      const bucket = this.bucketOf(client)
+      if (name === 'getSync') return [(bucket.getSync(key) ?? (await bucket.get(key))).value ?? nothing]
+      if (name === 'getMany') return [(await bucket.getMany([key]))[0]?.value ?? nothing]
+      return [(await bucket.update(key, () => undefined)).value ?? nothing]
+    })
+  }
+
   private write(
     { client, key }: Step,
     id: number,
@@ -71,9 +88,7 @@ export class ExactWorkload implements Workload {
       if (wanted === undefined || wanted.condition === 'none')
         return id === nothing ? bucket.delete(key) : bucket.put(key, id)
       this.conditions.set(call, wanted)
-      // A context implies the condition `unchanged`.
-      const isImplied = context !== undefined && id % 2 === 0
-      return bucket.put(key, id, isImplied ? { context } : { condition: wanted.condition, context })
+      return bucket.put(key, id, { condition: wanted.condition, context })
     })
   }
 
