@@ -122,7 +122,7 @@ export interface BucketProperties {
   /**
    * Makes the requests for each key linearizable, even while nodes crash, stall or join. Use it for locks,
    * stock and bookings. An exact bucket keeps the last write, and waits for the disks of w replicas. In a
-   * cluster without `dir`, it is kept in memory but never evicted. `getSync`, `getMany` and listings are
+   * cluster without `dir`, it is kept in memory but never evicted. Listings are
    * not linearizable. An existing bucket needs `admin.makeExact`. Afterwards, `exact`, `n`, `w`, `dw`,
    * `conflicts` and `durability` are fixed.
    * @defaultValue false
