@@ -157,8 +157,8 @@ export interface BucketOptions<T, Index extends string = string> extends Partial
   /**
    * How values are serialized. `'auto'` accepts bytes, strings and plain data: objects, arrays, numbers,
    * 64-bit bigints, dates and null. A class instance is stored as its fields, or as the result of its
-   * `toJSON`. A value that would not survive the round trip, such as a Map, is refused with `value-invalid`.
-   * `'bytes'` accepts and returns only Uint8Arrays.
+   * `toJSON`. A value that would not survive the round trip, such as a Map or an instance with private
+   * fields, is refused with `value-invalid`. `'bytes'` accepts and returns only Uint8Arrays.
    * @defaultValue 'auto'
    */
   readonly codec?: 'auto' | 'bytes'

@@ -3,16 +3,17 @@
 //
 // Invariant: `unpack` returns whatever `pack` has accepted: an object's own enumerable properties, an array's
 // items and holes, or the result of an object's `toJSON` method. A value that would not survive the round
-// trip is refused.
+// trip is refused, and so is an instance that would lose some of its state (classes.ts).
 
 import { Buffer } from 'node:buffer'
 import { types } from 'node:util'
 import { isBytes, viewOf, writeText } from '../../base/bytes.js'
-import { RingspunError } from '../../base/errors.js'
+import { RingspunError, withRemedy } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import { codeAt } from '../../base/strings.js'
-import { checkNotTransferred, isPlainObject } from '../arguments/call-arguments.js'
+import { checkNotTransferred } from '../arguments/call-arguments.js'
 import { describe } from '../arguments/keys.js'
+import { lostFieldsOf, lostStateOf } from './classes.js'
 
 const scratchBytes = 16 * 1024
 /** A larger scratch buffer is released once its value has been packed. */
@@ -30,6 +31,10 @@ export const namesMax = 0xffff
  */
 const undefinedMark = [0xd4, 0, 0] as const
 const holeMark = [0xd4, 0, 1] as const
+
+const toJsonRemedy =
+  'give the class a toJSON method that returns what should be stored, or pass { ...instance } to store only its public fields'
+const subclassRemedy = 'pass a plain array or Date, and store the other state in a property beside it'
 
 const tagOf = Object.prototype.toString
 
@@ -67,7 +72,7 @@ class Packer {
     const { refusal } = this
     if (refusal !== undefined && error === refusal) {
       if (refusal.code === 'value-too-large') return refusal
-      return new RingspunError('value-invalid', refusal.message + place, details)
+      return withRemedy(new RingspunError('value-invalid', refusal.message + place, details), refusal.remedy)
     }
     const reason = `a getter, proxy or toJSON of the value threw an error: ${error instanceof Error ? error.message : describe(error)}`
     return new RingspunError('value-invalid', reason + place, details, error)
@@ -75,6 +80,13 @@ class Packer {
 
   private refuse(reason: string): never {
     this.refusal = new RingspunError('value-invalid', reason)
+    throw this.refusal
+  }
+
+  private refuseLoss(instance: object, lost: string | undefined, remedy: string): void {
+    if (lost === undefined) return
+    const reason = `the value must not be or contain ${describe(instance)} that would be stored without ${lost}`
+    this.refusal = withRemedy(new RingspunError('value-invalid', reason), remedy)
     throw this.refusal
   }
 
@@ -233,7 +245,8 @@ class Packer {
     this.nest(depth)
     const names = Object.keys(value)
     const count = names.length
-    if (count === 0 && !isPlainObject(value)) warnOfEmptyInstance(value)
+    if (Object.getPrototypeOf(value) !== Object.prototype)
+      this.refuseLoss(value, lostStateOf(value), toJsonRemedy)
     if (count < 0x10) this.bytes[this.at++] = 0x80 | count
     else if (count <= namesMax) this.head(0xde, count, 2)
     else {
@@ -271,6 +284,8 @@ class Packer {
 
   private array(items: readonly unknown[], depth: number): void {
     this.nest(depth)
+    if (Object.getPrototypeOf(items) !== Array.prototype)
+      this.refuseLoss(items, lostFieldsOf(items), subclassRemedy)
     const { length } = items
     // Each item takes at least one byte, and a sparse array may have four billion holes.
     if (length > this.bytesMax) this.tooLarge(length)
@@ -302,6 +317,8 @@ class Packer {
 
   private bytesOrDate(value: Uint8Array | Date): void {
     if (isBytes(value)) return this.binary(value)
+    if (Object.getPrototypeOf(value) !== Date.prototype)
+      this.refuseLoss(value, lostFieldsOf(value), subclassRemedy)
     const at = Date.prototype.getTime.call(value)
     if (Number.isNaN(at)) this.refuse('the value must not be or contain an invalid Date')
     this.date(at)
@@ -356,20 +373,6 @@ export function pathText(path: readonly (string | number)[]): string {
   )
   const text = steps.join('').replace(/^\./, '')
   return text.length > pathCharactersMax ? `${text.slice(0, pathCharactersMax)}...` : text
-}
-
-const warnedClasses = new Set<string>()
-const warnedClassesMax = 100
-
-/** An instance without enumerable properties probably keeps its state in private fields. */
-function warnOfEmptyInstance(instance: object): void {
-  const subject = describe(instance)
-  if (warnedClasses.has(subject) || warnedClasses.size === warnedClassesMax) return
-  warnedClasses.add(subject)
-  process.emitWarning(
-    `${subject} is stored as {}, because it has no enumerable properties. To store its private fields, give the class a toJSON method`,
-    { type: 'RingspunWarning', code: 'empty-instance' },
-  )
 }
 
 let idle: Packer | undefined

@@ -157,3 +157,34 @@ test('arrays, dates and bytes differ from their subclasses', () => {
   expect([...new Set(keys())]).toEqual(keys())
   expect(keyOfArguments([Buffer.of(1), runInNewContext('[new Date(0)]')]).classes).toBe('')
 })
+
+test.each(
+  Object.entries({
+    'a field': (tenant: string) => `new (class A { tenant = '${tenant}'; toJSON() { return 1 } })`,
+    'a field of a plain object': (tenant: string) => `({ tenant: '${tenant}', toJSON: () => 1 })`,
+    'an inherited field': (tenant: string) =>
+      `Object.assign(Object.create({ tenant: '${tenant}' }), { toJSON: () => 1 })`,
+    'a non-enumerable field': (tenant: string) =>
+      `Object.defineProperty({ toJSON: () => 1 }, 'tenant', { value: '${tenant}' })`,
+    'an object with its own toJSON': (tenant: string) =>
+      `({ of: { toJSON: () => '${tenant}' }, toJSON: () => 1 })`,
+  }),
+)('%s that toJSON omits is part of the variant, but not of the data', (_name, sourceOf) => {
+  const [north, south] = ['north', 'south'].map((tenant) => runInNewContext(sourceOf(tenant)))
+  // One prototype for both, so that only the state differs.
+  if (north.constructor.name === 'A') Object.setPrototypeOf(south, Object.getPrototypeOf(north))
+  const [one, again, other] = [north, north, south].map((viewer) => keyOfArguments([{ viewer }]))
+  expect(one).toEqual(again)
+  expect([other?.data, other?.failure]).toEqual([one?.data, undefined])
+  expect(other?.variant).not.toBe(one?.variant)
+})
+
+test.each([
+  '#tenant = 1; tenant() { return this.#tenant }',
+  'roles = new Set()',
+  'self = this',
+  'tenant = () => 1',
+])('an instance whose toJSON hides %j has a key only for deletes', (member) => {
+  const { data, failure } = keyOfArguments([instanceOf(`toJSON() { return 1 }\n${member}`)])
+  expect([data, failure?.message]).toEqual([dataOf(1), expect.stringContaining('arguments[0]')])
+})

@@ -75,7 +75,7 @@ test('concurrent calls without a key get their own results, and log one warning'
   expect(await Promise.all(['a', 'b'].map((id) => find(new URLSearchParams({ id }))))).toEqual(['a', 'b'])
   expect(await find.delete(new URLSearchParams())).toBe(false)
   expect(logged.filter((text) => text.includes('runs uncached'))).toEqual([
-    expect.stringMatching(/find of the cache users.*arguments\[0\].*toJSON/),
+    expect.stringMatching(/find of the cache users.*arguments\[0\].*key: /),
   ])
 })
 
@@ -201,3 +201,31 @@ test.each([true, false])(
     expect([await here(id), await there(id)]).toEqual([3, 3])
   },
 )
+
+test('an argument with private state behind toJSON runs uncached, and its delete reaches equal data', async () => {
+  class Viewer {
+    readonly #tenant: string
+    constructor(tenant: string) {
+      this.#tenant = tenant
+    }
+    toString(): string {
+      return this.#tenant
+    }
+    toJSON(): string {
+      return 'admin'
+    }
+  }
+  const cache = (await openCluster({ threads: 0, log: () => {} })).cache('viewers')
+  const find = cache.cached((viewer: unknown) => String(viewer), { name: 'find' })
+  for (const tenant of ['north', 'south']) expect(await find(new Viewer(tenant))).toBe(tenant)
+  await find('admin')
+  expect(await find.delete(new Viewer('north'))).toBe(true)
+})
+
+test("the results of a bucket's calls can be cached, although they have private fields", async () => {
+  const [bucket, cache] = [cluster.bucket('results'), cluster.cache('results')]
+  for (const result of [await bucket.put('key', 1), await bucket.get('key')]) {
+    await cache.set('result', result)
+    expect(await cache.get('result')).toMatchObject({ ...result })
+  }
+})

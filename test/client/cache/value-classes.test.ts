@@ -1,6 +1,7 @@
 // Tests that memoized keys include the settings that `toJSON` omits, and the static fields of classes.
 
 import { runInNewContext } from 'node:vm'
+import { Binary, Decimal128, ObjectId, UUID } from 'bson'
 import dayjs from 'dayjs'
 import 'dayjs/locale/de.js'
 import duration from 'dayjs/plugin/duration.js'
@@ -108,4 +109,34 @@ test.each([
 
 test.each(['ObjectId', 'ObjectID'])("the counter of bson's %s is not part of its fingerprint", (type) => {
   expect(haveOneFingerprint(`get _bsontype() { return '${type}' }`)).toBe(true)
+})
+
+test('the fields that a subclass or a plugin adds to a value class are part of the key', () => {
+  class Price extends Decimal {}
+  class Link extends URL {}
+  for (const create of [() => new Price(5), () => new Link('a:1'), () => dayjs(time), () => luxonDate()]) {
+    const keys = ['a', 'a', 'b'].map((unit) => keyOfArguments([Object.assign(create(), { unit })]))
+    expect(keys.map(({ failure }) => failure)).toEqual([undefined, undefined, undefined])
+    expect(keys.map(({ variant }) => variant === keys[0]?.variant)).toEqual([true, true, false])
+  }
+})
+
+test('a subclass whose toJSON rounds has a result for each exact value', () => {
+  class Rounded extends Decimal {
+    override toJSON(): string {
+      return this.toFixed(0)
+    }
+  }
+  expect(variantOf(new Rounded('1.1'))).not.toBe(variantOf(new Rounded('1.2')))
+})
+
+test('the values of bson and URL can be cached', () => {
+  const values = [
+    new ObjectId(),
+    new UUID(),
+    new Binary(Buffer.of(1)),
+    Decimal128.fromString('1.5'),
+    new URL('a:1'),
+  ]
+  for (const value of values) expect(keyOfArguments([value]).failure).toBeUndefined()
 })

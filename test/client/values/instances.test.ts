@@ -1,6 +1,7 @@
 // Tests how the encoder treats instances of classes.
 
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { runInNewContext } from 'node:vm'
+import { expect, test } from 'vitest'
 import { decodeValue, encodeValue } from '../../../dist/client/values/codec.js'
 
 const roundTrip = (value: unknown) => {
@@ -20,15 +21,47 @@ test('a refusal names the property', () => {
   expect(() => roundTrip(new Map())).toThrow(/changed$/)
 })
 
-test('an instance with only private state is stored as {}, with one warning that names its class', () => {
-  class Money {
-    readonly #cents = 1
-    get cents(): number {
-      return this.#cents
-    }
-  }
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  onTestFinished(() => warn.mockRestore())
-  expect(roundTrip([new Money(), new Money(), {}, Object.create(null)])).toEqual([{}, {}, {}, {}])
-  expect(warn.mock.calls).toEqual([[expect.stringContaining('Money'), expect.anything()]])
+const instanceOf = (members: string, base = 'Object'): unknown =>
+  runInNewContext(`const state = new WeakMap(); new (class Money extends (${base}) { ${members} })`)
+
+test.each([
+  ['#cents = 1; get cents() { return this.#cents }'],
+  ['unit = "EUR"; #cents = 1; #format() { return this.#cents }'],
+  ['unit = "EUR"', 'class { #cents = 1; get cents() { return this.#cents } }'],
+  ['unit = "EUR"; get cents() { return state.get(this) }'],
+  ['unit = "EUR"; get cents() { return __classPrivateFieldGet(this, _Money_cents, "f") }'],
+  ['unit = "EUR"; [Symbol("cents")] = 1'],
+  ['unit = Object.defineProperty(this, "cents", { value: 1 }) && "EUR"'],
+  ['unit = "EUR"; #cents = 1; toJSON() { return this.#cents && this }'],
+  ['get cents() { return lookUp(self()) }'],
+  ['total = 1', 'Array'],
+  ['#total = 1; get total() { return this.#total }', 'Array'],
+  ['zone = "UTC"', 'Date'],
+])('an instance that would lose state is refused: %s', (members, base) => {
+  expect(() => roundTrip({ rows: [instanceOf(members, base)] })).toThrow(
+    expect.objectContaining({
+      code: 'value-invalid',
+      message: expect.stringMatching(/(a Money|an array) that would be stored without .*at rows\[0\]/),
+      remedy: expect.stringMatching(/toJSON|plain array/),
+    }),
+  )
+})
+
+test.each([
+  'save() { return repository.save(this) }',
+  '#check() {} save() { this.#check() }',
+  'get #sign() { return 1 } format() { return this.#sign }',
+  'static #count = 0; count() { return Money.#count }',
+  'save() { __classPrivateFieldGet(this, _Money_instances, "m", _Money_check).call(this) }',
+  'color() { return "#fff" }',
+  '#cents = 1; toJSON() { return { cents: this.#cents } }',
+])('an instance with the members %j is stored whole', (members) => {
+  expect(roundTrip(instanceOf(`cents = 1; ${members}`))).toEqual({ cents: 1 })
+})
+
+test('instances without state, and subclasses of Array and Date without fields, are stored', () => {
+  class Rows extends Array {}
+  class Day extends Date {}
+  const values = [instanceOf(''), Object.create(null), Rows.of(1), new Day(5)]
+  expect(roundTrip(values)).toEqual([{}, {}, [1], new Date(5)])
 })

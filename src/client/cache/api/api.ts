@@ -283,8 +283,9 @@ export interface CachedOptions<A extends readonly unknown[]> extends CacheGetOpt
   /** Identifies the function within the cache, across all threads. */
   readonly name: string
   /**
-   * Computes the cache key. By default, it is derived from the data and the classes of all arguments, and a
-   * call is not cached if they may have private state. The order of an object's properties does not matter.
+   * Computes the cache key. By default, it is derived from the fields and the classes of all arguments, also
+   * those that `toJSON` omits, and a call is not cached if they may have private state. The order of an
+   * object's properties does not matter.
    */
   readonly key?: ((...args: A) => string | number | bigint) | undefined
 }

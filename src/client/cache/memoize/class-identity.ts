@@ -9,6 +9,7 @@ import { createHash } from 'node:crypto'
 import { limits } from '../../../base/limits.js'
 import { getOrInsert } from '../../../base/maps.js'
 import { randomBytes } from '../../../base/system/entropy.js'
+import { descriptorOf, hasMethods, prototypesOf, sourceOf } from '../../values/classes.js'
 import { isObjectIdCounter } from './value-classes.js'
 
 interface Identity {
@@ -53,33 +54,4 @@ function definitionOf(prototype: object): unknown {
     return [String(key), typeof value, isIncluded ? String(value) : '']
   })
   return [sources, statics]
-}
-
-/** Returns the source code of a method or an accessor, or undefined if the property holds data. */
-export function sourceOf(prototype: object, key: string | symbol): string | undefined {
-  const code = codeOf(prototype, key)
-  return code === undefined ? undefined : Function.prototype.toString.call(code)
-}
-
-export function descriptorOf(owner: object, key: string | symbol): PropertyDescriptor {
-  return Object.getOwnPropertyDescriptor(owner, key) as PropertyDescriptor
-}
-
-/** Returns the function of a method or an accessor, or undefined if the property holds data. */
-export function codeOf(prototype: object, key: string | symbol): unknown {
-  const { value, get, set } = descriptorOf(prototype, key)
-  return get ?? set ?? (typeof value === 'function' ? value : undefined)
-}
-
-export function hasMethods(prototype: object): boolean {
-  return Reflect.ownKeys(prototype).some(
-    (key) => key !== 'constructor' && codeOf(prototype, key) !== undefined,
-  )
-}
-
-/** Returns the prototypes of an object below the `Object.prototype` of its realm. */
-export function prototypesOf(value: object): readonly object[] {
-  const prototype: object | null = Object.getPrototypeOf(value)
-  if (prototype === null || Object.hasOwn(prototype, 'isPrototypeOf')) return []
-  return [prototype, ...prototypesOf(prototype)]
 }
