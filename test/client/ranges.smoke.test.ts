@@ -38,10 +38,35 @@ test('an index distinguishes adjacent 64-bit integers', async () => {
   expect(await keysOf(bucket, { equals: [id + 1n] })).toBe('a')
 })
 
-test('unordered values are in the index, but match no bounded range', async () => {
-  const bucket = await bucketOf('unordered', { a: 1, list: [1], nan: Number.NaN, none: null })
-  expect(await keysOf(bucket, {})).toBe('list nan a')
+test('NaN and objects are in the index, but match no bounded range', async () => {
+  const bucket = await bucketOf('unordered', { a: 1, map: { b: 1 }, nan: Number.NaN, none: null })
+  expect(await keysOf(bucket, {})).toBe('map nan a')
   expect(await keysOf(bucket, { to: 5 })).toBe('a')
+})
+
+const arrayRefusal = { code: 'option-invalid', message: expect.stringContaining('holds an array or a set') }
+
+test('a bound is rejected for as long as its field holds an array or a set in any entry', async () => {
+  const others = Object.fromEntries(Array.from({ length: 200 }, (_, at) => [`nan ${at}`, Number.NaN]))
+  const bucket = await bucketOf('arrays', { a: 'news', ...others })
+  for (const write of [() => bucket.put('z', { v: ['news'] }), () => bucket.map('z').addTo('v', 'news')]) {
+    expect(await keysOf(bucket, { equals: ['news'] })).toBe('a')
+    await write()
+    for (const bounds of [{ equals: ['news'] }, { prefix: 'n' }, { from: 'x' }, { to: 'x' }])
+      for (const call of [() => keysOf(bucket, bounds), () => bucket.count({ index: 'by', ...bounds })])
+        expect(await errorOf(call)).toMatchObject(arrayRefusal)
+    expect(await bucket.count({ index: 'by' })).toBe(202)
+    await bucket.delete('z')
+  }
+})
+
+test('an array in a later field matters only to a range that has a bound on it, and includes its entry', async () => {
+  const bucket = cluster.bucket('later-arrays', { indexes: { by: ['owner', 'meta.tags'] } })
+  await bucket.put('a', { owner: 'ann', meta: { tags: ['news'] } })
+  await bucket.put('b', { owner: 'bob', meta: { tags: 'news' } })
+  expect(await keysOf(bucket, { equals: ['ann'] })).toBe('a')
+  expect(await keysOf(bucket, { equals: ['bob', 'news'] })).toBe('b')
+  expect(await errorOf(() => keysOf(bucket, { equals: ['ann', 'news'] }))).toMatchObject(arrayRefusal)
 })
 
 test.each([

@@ -1,0 +1,60 @@
+// Rejects a bound on a field that holds arrays or sets. An index has one entry per value, and none for the
+// elements, so such a range would silently leave out the values that contain the bound.
+//
+// Invariant: every call checks again, because any writer may store an array at any time. The index does not
+// distinguish arrays from NaN and objects, which rightly match no bound, so the check reads those values.
+
+import { RingspunError, withRemedy } from '../../base/errors.js'
+import { termsOfType } from '../../core/indexing/terms.js'
+import { isPlainObject } from '../arguments/call-arguments.js'
+import type { ClusterCore } from '../cluster/core.js'
+import { withIsolation } from '../transactions/reads.js'
+import { type GivenTerm, limitDefault, type Query } from './range-query.js'
+import { fetchEntries, type Ranged, RangeReader } from './range-reader.js'
+
+const unordered = termsOfType('unordered')
+
+/** Checks each field that has a bound, among the entries that match the bounds of the earlier fields. */
+export async function checkArrayFields<T>(bucket: Ranged<T>, core: ClusterCore, query: Query): Promise<void> {
+  const onePerField = query.terms.filter(({ field }, at) => field === at)
+  await Promise.all(onePerField.map((given) => checkField(bucket, core, query, given)))
+}
+
+async function checkField<T>(
+  bucket: Ranged<T>,
+  core: ClusterCore,
+  query: Query,
+  { option, field }: GivenTerm,
+): Promise<void> {
+  const earlier = query.terms.slice(0, field).map(({ term }) => term)
+  const begin = earlier.join('')
+  const bounded = { ...query, from: begin + unordered.from, to: begin + unordered.to, isReverse: false }
+  if ((await fetchEntries(bucket, core, { ...bounded, limit: 1 })).entries.length === 0) return
+  const name = query.names[field] as string
+  const hasArray = await withIsolation(core, bucket, query.waits, async (view) => {
+    const pages = { ...bounded, limit: limitDefault, hasValues: true, isText: false }
+    const reader = new RangeReader(bucket, core, pages, view)
+    for (;;) {
+      const { entries, cursor } = await reader.nextPage()
+      if (entries.some(({ values }) => values.some((value) => mayBeArray(fieldIn(value, name))))) return true
+      if (cursor === undefined) return false
+    }
+  })
+  if (!hasArray) return
+  const reason = `${option} cannot apply to the field ${name} of bucket ${bucket.name}, which holds an array or a set: an index does not contain their elements`
+  throw withRemedy(
+    new RingspunError('option-invalid', reason, { option }),
+    'store one value in that field, or one key per element, such as "news:17", and read those keys with a prefix',
+  )
+}
+
+/** Finds a field as the nodes do (`Field` in core/indexing/terms.ts). */
+function fieldIn(value: unknown, name: string): unknown {
+  const propertyOf = (owner: unknown, key: string) => (isPlainObject(owner) ? owner[key] : undefined)
+  return name.split('.').reduce(propertyOf, value) ?? propertyOf(value, name)
+}
+
+/** With the codec 'bytes', the field is unknown. */
+function mayBeArray(field: unknown): boolean {
+  return !Number.isNaN(field) && !isPlainObject(field)
+}
