@@ -1,4 +1,4 @@
-// Runs Keyv's own store and iterator test suites against ringspun/keyv. A cache has no iterator.
+// Runs Keyv's own store and iterator test suites against ringspun/keyv.
 
 import keyvTestSuite, { keyvIteratorTests } from '@keyv/test-suite'
 import Keyv from 'keyv'
@@ -11,13 +11,19 @@ const cluster = await Cluster.open({ ...small, conflicts: 'last-write-wins' })
 vitest.afterAll(() => cluster.close())
 const memory = 8 * 1024 * 1024
 
-vitest.describe('on a bucket', () => {
-  const store = () => keyvStore(cluster.bucket('keyv', { durability: 'memory', memory, n: 1, r: 1, w: 1 }))
-  keyvTestSuite(vitest as never, Keyv as never, store as never)
-  keyvIteratorTests(vitest as never, Keyv as never, store as never)
-})
+const sources = {
+  bucket: () => cluster.bucket('keyv', { durability: 'memory', memory, n: 1, r: 1, w: 1 }),
+  cache: () => cluster.cache('keyv', { memory }),
+}
 
-vitest.describe('on a cache', () => {
-  const store = () => keyvStore(cluster.cache('keyv', { memory }))
+vitest.describe.each(['bucket', 'cache'] as const)('on a %s', (kind) => {
+  const store = () => keyvStore(sources[kind]())
   keyvTestSuite(vitest as never, Keyv as never, store as never)
+  /** The iterator suite gives one store to two namespaces, which `keyvStore` refuses. */
+  class KeyvWithOwnStore extends Keyv {
+    constructor(options: object) {
+      super({ ...options, store: store() })
+    }
+  }
+  keyvIteratorTests(vitest as never, KeyvWithOwnStore as never, store as never)
 })
