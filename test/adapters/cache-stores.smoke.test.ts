@@ -62,7 +62,7 @@ describe.each(libraries)('%s on a cache', (library) => {
     const cache = newCache()
     const [store, reader] = [adapt(cache), adapt(cluster.cache(cache.name))]
     await store.set('key', 'old')
-    await expectRefused(() => store.set('key', tooLarge), 'value-too-large')
+    expect(await store.set('key', tooLarge)).toBeFalsy()
     expect(await reader.get('key')).toBeUndefined()
     expect(warnings()).toContain('could not write to its cache')
 
@@ -281,9 +281,9 @@ test('closing the cluster does not lose an unawaited clear that follows other ch
   expect(tier.entries.size).toBe(0)
 })
 
-test('a listing fails and warns, and names a bucket as the remedy', async () => {
+test('a listing of a cache with a tier fails and warns, and names a bucket as the remedy', async () => {
   const warnings = captureWarnings()
-  const cache = newCache()
+  const cache = newCache({ tier: new SlowTier() })
   for (const source of [cache, Promise.resolve(cache)])
     for (const list of [
       () => all(adapters.keyv(source).iterator()),

@@ -151,8 +151,8 @@ test('a refused write warns once, and removes the old value only from a memory-o
     await Promise.all([keyv.set('one', 'old'), keyv.set('many', 'old'), bento.set('k', 'old')])
     expect(await keyv.set('one', tooLarge)).toBe(false)
     expect(await keyv.setMany([{ key: 'many', value: tooLarge }])).toEqual([false])
-    await expect(bento.set('k', tooLarge)).rejects.toMatchObject({ code: 'value-too-large' })
-    expect([...(await keyv.getMany(['one', 'many'])), await bento.get('k')]).toEqual([left, left, left])
+    expect(await bento.set('k', tooLarge)).toBe(false)
+    expect([...(await keyv.getMany(['one', 'many'])), await bento.get('k')]).toEqual([left, left, undefined])
     await Promise.all([keyv.set('one', tooLarge), keyv.set('one', 'later')])
     expect(await keyv.get('one')).toBe('later')
     await new Promise((done) => sessionStore(bucket).set('id', { tooLarge }, done))
@@ -208,8 +208,10 @@ test('calls overtake two long clears, see no cleared value, and keep what they w
   const second = store.clear()
   await setAll(after)
   expect(new Set(await store.getMany([...between, ...untouched]))).toEqual(new Set([undefined]))
-  await expect(store.get('x'.repeat(70_000))).rejects.toMatchObject({ code: 'key-too-large' })
-  const mixed = [store.getMany([keys[70], 'x'.repeat(70_000)]), store.get(keys[70])]
+  // The Keyv store would hash this key.
+  const direct = checkedBucket(bucket, 'test')
+  await expect(direct.get(`site::${'x'.repeat(70_000)}`)).rejects.toMatchObject({ code: 'key-too-large' })
+  const mixed = [direct.getMany([`site::${keys[70]}`, `site::${'x'.repeat(70_000)}`]), store.get(keys[70])]
   expect(await Promise.allSettled(mixed)).toMatchObject([
     { status: 'rejected' },
     { status: 'fulfilled', value: undefined },
