@@ -43,9 +43,22 @@ async function keyvNamespaces() {
     await Promise.all([ann.set('city', 'Oslo'), bob.set('city', 'Rome')])
     await ann.clear()
     results.push((await ann.get('city')) === undefined && (await bob.get('city')) === 'Rome')
+    results.push(await staysApart(keyvStore(source)))
   }
   await cluster.close()
   return results.every(Boolean)
+}
+
+/** Whether a second Keyv instance on one store is refused, or has its own keys. */
+async function staysApart(store) {
+  const users = new Keyv({ store, namespace: 'users' })
+  await users.set('17', 'ann')
+  try {
+    await new Keyv({ store, namespace: 'orders' }).set('17', 'lamp')
+  } catch (error) {
+    if (error.code !== 'option-invalid') throw error
+  }
+  return (await users.get('17')) === 'ann'
 }
 
 async function fastifySessions() {

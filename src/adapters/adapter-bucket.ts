@@ -72,23 +72,9 @@ export class AdapterBucket<T> {
     return (await this.write([key], (bucket) => bucket.delete(key))).existed
   }
 
-  /** Resolves to whether any of the keys existed. */
-  async deleteMany(keys: readonly string[]): Promise<boolean> {
-    return (await this.write(keys, (bucket) => bucket.deleteMany(keys))).some(({ existed }) => existed)
-  }
-
-  /**
-   * Runs a cache's write. If it is refused, a memory-only bucket drops the old values, which the cache would
-   * otherwise keep serving. A durable bucket keeps them, because they may be primary data.
-   */
-  replace(keys: readonly string[], put: (bucket: Bucket<T>) => Promise<unknown>): Promise<unknown> {
-    return this.write(keys, (bucket, isLatest) =>
-      put(bucket).catch(async (error: Partial<RingspunError>) => {
-        if (error.outcome === 'refused' && bucket.properties.durability === 'memory')
-          await Promise.allSettled(keys.filter(isLatest).map((key) => bucket.delete(key)))
-        throw error
-      }),
-    )
+  /** Resolves to whether each key existed. */
+  async deleteMany(keys: readonly string[]): Promise<boolean[]> {
+    return (await this.write(keys, (bucket) => bucket.deleteMany(keys))).map(({ existed }) => existed)
   }
 
   private readonly warnAndThrow = (error: unknown): never => {
@@ -96,6 +82,10 @@ export class AdapterBucket<T> {
       warnOnce(this.adapter, error, 'could not write to its bucket')
     throw error
   }
+}
+
+export function isTooLarge(error: unknown): boolean {
+  return (error as Partial<RingspunError> | undefined)?.code === 'value-too-large'
 }
 
 const warned = new Set<string>()

@@ -2,6 +2,7 @@
 // store.
 
 import type { Millis } from '../base/units.js'
+import { TagRecords } from './bentocache-tags.js'
 import type { BucketSource } from './checked-bucket.js'
 import { openStore, type StoreSource } from './open-store.js'
 import { checkPeerVersion } from './peer-versions.js'
@@ -22,6 +23,8 @@ export interface BentocacheDriver {
   disconnect(): Promise<void>
 }
 
+const library = { adapter: 'bentocacheDriver', separator: ':', clearsByPrefix: true, role: 'cache' } as const
+
 /**
  * Creates a second-layer driver: `bentostore().useL2Layer(bentocacheDriver(cluster.cache('bento')))`. A
  * bucket stores keys as `prefix:namespace:key`. The cluster stays open when BentoCache disconnects.
@@ -31,21 +34,22 @@ export function bentocacheDriver(of: StoreSource): {
   readonly factory: (config: { readonly prefix?: string | undefined }) => BentocacheDriver
 } {
   checkPeerVersion('bentocache')
-  const stores = openStore<string>(of, { adapter: 'bentocacheDriver', separator: ':', clearsByPrefix: true })
-  return { options: {}, factory: ({ prefix }) => driverOf(stores(String(prefix || '')), '') }
+  const stores = openStore<string>(of, library)
+  const factory = ({ prefix }: { readonly prefix?: string | undefined }) => {
+    const store = stores(String(prefix || ''))
+    return driverOf(store, new TagRecords(store), '')
+  }
+  return { options: {}, factory }
 }
 
 /** BentoCache's namespaces are prefixes: the key `a:b` is also the key `b` of the namespace `a`. */
-function driverOf(store: Store<string>, prefix: string): BentocacheDriver {
+function driverOf(store: Store<string>, tags: TagRecords, prefix: string): BentocacheDriver {
   return {
     type: 'l2',
-    namespace: (name) => driverOf(store, `${prefix}${name}:`),
-    get: (key) => store.get(prefix + key),
+    namespace: (name) => driverOf(store, tags, `${prefix}${name}:`),
+    get: (key) => tags.get(prefix, key),
     pull: (key) => store.pull(prefix + key),
-    set: async (key, value, ttl) => {
-      await store.set(prefix + key, value, ttl)
-      return true
-    },
+    set: (key, value, ttl) => tags.set(prefix, key, value, ttl),
     delete: (key) => store.delete(prefix + key),
     deleteMany: async (keys) => {
       await store.deleteMany(keys.map((key) => prefix + key))

@@ -1,11 +1,15 @@
 // One namespace of a bucket, as the store of a cache library. The namespace is a prefix of the keys.
 
+import type { RingspunError } from '../base/errors.js'
+import { limits } from '../base/limits.js'
 import type { Millis } from '../base/units.js'
-import type { AdapterBucket } from './adapter-bucket.js'
+import type { Bucket } from '../client/api/api.js'
+import { type AdapterBucket, isTooLarge, warnOnce } from './adapter-bucket.js'
 import { lifetime } from './checked-bucket.js'
-import type { Library, Store, StoreEntry } from './store.js'
+import { type GivenTtl, type Library, type LimitedStore, outcomesOf, type StoreEntry } from './store.js'
 
-export class BucketStore<T> implements Store<T> {
+export class BucketStore<T> implements LimitedStore<T> {
+  readonly keyBytes: LimitedStore<T>['keyBytes']
   private readonly prefix: string
 
   constructor(
@@ -14,6 +18,10 @@ export class BucketStore<T> implements Store<T> {
     namespace: string,
   ) {
     this.prefix = namespace && namespace + library.separator
+    this.keyBytes = {
+      min: namespace === '' ? 1 : 0,
+      max: limits.keyBytesMax - Buffer.byteLength(this.prefix),
+    }
   }
 
   async get(key: string): Promise<T | undefined> {
@@ -28,26 +36,79 @@ export class BucketStore<T> implements Store<T> {
     return this.bucket.has(this.prefix + key)
   }
 
-  set(key: string, value: T, ttl: Millis | undefined): Promise<unknown> {
-    const stored = this.prefix + key
-    if (this.library.isStorage)
-      return this.bucket.write([stored], (opened) =>
-        opened.put(stored, value, ttl === undefined ? {} : { ttl }),
-      )
-    return this.bucket.replace([stored], (opened) => opened.put(stored, value, lifetime(ttl)))
+  set(key: string, value: T, ttl: GivenTtl): Promise<boolean> {
+    const entry = { key: this.prefix + key, value, ttl }
+    return this.bucket.write([entry.key], (opened, isLatest) => this.put(opened, entry, isLatest))
   }
 
-  setMany(entries: readonly StoreEntry<T>[]): Promise<unknown> {
-    const puts = entries.map(({ key, value, ttl }) => [this.prefix + key, value, lifetime(ttl)] as const)
-    const keys = puts.map(([key]) => key)
-    return this.bucket.replace(keys, (opened) => opened.putMany(puts))
+  /** A bucket refuses a whole batch for one of its entries, so the others are then written one by one. */
+  setMany(given: readonly StoreEntry<T>[]): Promise<boolean[]> {
+    const entries = given.map((entry) => ({ ...entry, key: this.prefix + entry.key }))
+    const putAll = async (opened: Bucket<T>) =>
+      opened.putMany(entries.map(({ key, value, ttl }) => [key, value, lifetime(ttl)] as const))
+    const keys = entries.map(({ key }) => key)
+    return this.bucket.write(keys, (opened, isLatest) =>
+      putAll(opened).then(
+        () => entries.map(() => true),
+        (error: Partial<RingspunError>) => {
+          const isPartial = error.code === 'batch-incomplete'
+          const written = isPartial ? Number(error.details?.['index']) : 0
+          const isRefused =
+            ((isPartial ? error.cause : error) as Partial<RingspunError>).outcome === 'refused'
+          const outcomeOf = async (entry: StoreEntry<T>, at: number) => {
+            if (at < written) return true
+            if (isRefused) return !isLatest(entry.key) || this.put(opened, entry, isLatest)
+            throw error
+          }
+          this.warn(error)
+          return outcomesOf(entries.map(outcomeOf))
+        },
+      ),
+    )
+  }
+
+  /** A cache drops the old value of a refused write, which it would otherwise keep serving. */
+  private put(
+    bucket: Bucket<T>,
+    { key, value, ttl }: StoreEntry<T>,
+    isLatest: (key: string) => boolean,
+  ): Promise<boolean> {
+    const { role } = this.library
+    const put = async () => bucket.put(key, value, lifetime(ttl))
+    return put().then(
+      () => true,
+      async (error: Partial<RingspunError>) => {
+        const isMemoryOnly = bucket.properties.durability === 'memory'
+        const isCached = role !== 'storage' && (isMemoryOnly || (role === 'cache' && isTooLarge(error)))
+        if (!isCached || error.outcome !== 'refused') throw error
+        const [removal] = await Promise.allSettled(isLatest(key) ? [bucket.delete(key)] : [])
+        if (!isTooLarge(error) || removal?.status === 'rejected') throw error
+        this.warn(error)
+        return false
+      },
+    )
+  }
+
+  private warn(error: unknown): void {
+    warnOnce(this.library.adapter, error, 'could not write to its bucket')
+  }
+
+  async getOrAdd(key: string, value: T, ttl: Millis): Promise<T> {
+    const stored = this.prefix + key
+    const add = (old: T | undefined) => (old === undefined ? value : undefined)
+    return (await this.bucket.write([stored], (opened) => opened.update(stored, add, { ttl }))).value ?? value
+  }
+
+  async mayEvict(): Promise<boolean> {
+    const { durability, memory } = await this.bucket.read([], (opened) => opened.properties)
+    return durability === 'memory' || Boolean(memory)
   }
 
   delete(key: string): Promise<boolean> {
     return this.bucket.delete(this.prefix + key)
   }
 
-  deleteMany(keys: readonly string[]): Promise<boolean> {
+  deleteMany(keys: readonly string[]): Promise<boolean[]> {
     return this.bucket.deleteMany(keys.map((key) => this.prefix + key))
   }
 

@@ -1,20 +1,21 @@
-// One namespace of a cache, as the store of a cache library. It uses only the cache's public API.
+// One namespace of a cache, as the store of a cache library.
 //
 // Each namespace of a library is a namespace of the cache. A library that also clears by prefix has its
 // entries tagged with their prefixes, so both kinds of clear take constant time.
 //
 // Invariant: no value is served after its lifetime, or after a later set of its key has failed.
 
-import { createHash } from 'node:crypto'
 import { RingspunError, withRemedy } from '../base/errors.js'
+import { limits } from '../base/limits.js'
 import type { Millis } from '../base/units.js'
 import { isBucketName } from '../client/arguments/keys.js'
-import type { Cache } from '../client/cache/api/api.js'
+import type { Cache, CacheSetOptions } from '../client/cache/api/api.js'
+import type { ClusterCache } from '../client/cache/cache.js'
 import { threadWall } from '../runtime/threads/clock.js'
-import { warnOnce } from './adapter-bucket.js'
-import { endless } from './checked-bucket.js'
+import { isTooLarge, warnOnce } from './adapter-bucket.js'
+import { digestOf, endless, millisOf } from './checked-bucket.js'
 import { PendingChanges } from './pending-changes.js'
-import type { Library, Store, StoreEntry } from './store.js'
+import { type GivenTtl, type Library, type LimitedStore, outcomesOf, type StoreEntry } from './store.js'
 
 /** An entry carries its expiry time, because a copy from a tier is given the cache's `stale` period. */
 type Entry<T> = readonly [value: T, expiresAt?: Millis]
@@ -23,8 +24,11 @@ type Entry<T> = readonly [value: T, expiresAt?: Millis]
 export const prefixDepthMax = 32
 /** The length of a digest, and the limit for the name of a namespace. */
 const nameLengthMax = 64
+/** The part of a stored key that is reserved for the names of its namespaces. */
+const namespacesBytesMax = 1_024
 
-export class CacheStore<T> implements Store<T> {
+export class CacheStore<T> implements LimitedStore<T> {
+  readonly keyBytes = { min: 0, max: limits.keyBytesMax - namespacesBytesMax }
   private readonly cache: Cache<Entry<T>>
   private readonly pending: PendingChanges<Entry<T>>
   /** Precedes this store's keys in `pending`, which all namespaces share. */
@@ -36,6 +40,7 @@ export class CacheStore<T> implements Store<T> {
     namespace: string,
   ) {
     const plain = `${library.adapter}:${namespace}`
+    // A digest has no colon, and so differs from every plain name.
     const name = isBucketName(plain) ? plain : digestOf(plain)
     this.cache = whole.namespace(name) as Cache<Entry<T>>
     this.pending = PendingChanges.of(whole)
@@ -60,40 +65,59 @@ export class CacheStore<T> implements Store<T> {
     return (await this.get(key)) !== undefined
   }
 
-  set(key: string, value: T, given: Millis | undefined): Promise<unknown> {
-    // Libraries pass 0 or nothing for "no lifetime", and a TTL from the environment is a string.
-    const ms = Number(given) || (this.cache.ttl ?? endless)
-    if (ms <= 0) return this.delete(key)
-    const ttl = ms < endless ? ms : Number.POSITIVE_INFINITY
+  set(key: string, value: T, given: GivenTtl): Promise<boolean> {
+    const onFailure = (error: unknown, isLatest: boolean) => this.removeAndFail(key, error, isLatest)
+    let ms: Millis
+    try {
+      // Libraries pass 0 or nothing for "no lifetime".
+      ms = millisOf(given) || (this.cache.ttl ?? endless)
+    } catch (error) {
+      return onFailure(error, true)
+    }
+    if (ms <= 0) return this.delete(key).then(() => true)
     const entry: Entry<T> = ms < endless ? [value, threadWall() + ms] : [value]
-    const options = { ttl, stale: 0, grace: 0, tags: this.library.clearsByPrefix ? tagsOf(key) : undefined }
-    return this.pending.set(
-      this.scope + key,
-      entry,
-      () => this.cache.set(key, entry, options),
-      (error, isLatest) => (isLatest ? this.removeAndFail(key, error) : this.fail(error)),
-    )
+    const options = this.optionsOf(key, ms)
+    return this.pending.set(this.scope + key, entry, () => this.cache.set(key, entry, options), onFailure)
+  }
+
+  setMany(entries: readonly StoreEntry<T>[]): Promise<boolean[]> {
+    return outcomesOf(entries.map(({ key, value, ttl }) => this.set(key, value, ttl)))
+  }
+
+  private optionsOf(key: string, ms: Millis): CacheSetOptions {
+    const ttl = ms < endless ? ms : Number.POSITIVE_INFINITY
+    return { ttl, stale: 0, grace: 0, tags: this.library.clearsByPrefix ? tagsOf(key) : undefined }
   }
 
   /** After a failed set, the cache or its tier may still have the old value. */
-  private async removeAndFail(key: string, error: unknown): Promise<never> {
-    const failed = this.fail(error)
-    const removed = Promise.allSettled([failed, this.delete(key)])
+  private async removeAndFail(key: string, error: unknown, isLatest: boolean): Promise<false> {
+    warnOnce(this.library.adapter, error, 'could not write to its cache')
+    const removed = Promise.allSettled(isLatest ? [this.delete(key)] : [])
     // After a timeout, the caller does not wait for a second one.
-    if ((error as Partial<RingspunError> | undefined)?.outcome !== 'indeterminate') await removed
-    return failed
+    if ((error as Partial<RingspunError> | undefined)?.outcome === 'indeterminate') throw error
+    const [removal] = await removed
+    if (!isTooLarge(error) || removal?.status === 'rejected') throw error
+    return false
   }
 
-  setMany(entries: readonly StoreEntry<T>[]): Promise<unknown> {
-    return allFinished(entries.map(({ key, value, ttl }) => this.set(key, value, ttl)))
+  /** A `set` in any thread revokes the load, so the added value cannot replace that one. */
+  async getOrAdd(key: string, value: T, ttl: Millis): Promise<T> {
+    if (!this.pending.isSettled(this.scope + key)) await this.pending.settled(this.scope + key)
+    return (await this.cache.getOrSet(key, () => [value], this.optionsOf(key, ttl)))[0]
+  }
+
+  async mayEvict(): Promise<boolean> {
+    return true
   }
 
   delete(key: string): Promise<boolean> {
     return this.pending.delete(this.scope + key, () => this.cache.delete(key), this.fail)
   }
 
-  async deleteMany(keys: readonly string[]): Promise<boolean> {
-    return (await allFinished(keys.map((key) => this.delete(key)))).includes(true)
+  async deleteMany(keys: readonly string[]): Promise<boolean[]> {
+    const deletes = keys.map((key) => this.delete(key))
+    await Promise.allSettled(deletes)
+    return Promise.all(deletes)
   }
 
   /** The delete follows the read, which it could otherwise overtake. */
@@ -109,19 +133,34 @@ export class CacheStore<T> implements Store<T> {
     return this.pending.clear(this.scope + covered, cleared).catch(this.fail)
   }
 
-  keys(): Promise<never> {
-    return this.refuseListing()
+  async keys(prefix: string): Promise<string[]> {
+    const keys: string[] = []
+    for await (const [key] of await this.list(prefix)) keys.push(key)
+    return keys
   }
 
-  entries(): Promise<never> {
-    return this.refuseListing()
+  entries(): Promise<AsyncIterable<[key: string, value: T]>> {
+    return this.list('')
   }
 
-  private async refuseListing(): Promise<never> {
-    const { name } = this.cache
+  private async list(prefix: string): Promise<AsyncIterable<[key: string, value: T]>> {
+    // An application's wrapper may lack the method.
+    const cache: Partial<ClusterCache<Entry<T>>> = this.cache
+    await this.pending.settled(this.scope + prefix)
+    const listed = cache.listEntries?.(prefix) ?? this.refuseListing()
+    return {
+      async *[Symbol.asyncIterator]() {
+        for await (const [key, entry] of listed) if (!isExpired(entry)) yield [key, entry[0]]
+      },
+    }
+  }
+
+  /** A listing without the keys of other hosts would make a purge miss them. */
+  private refuseListing(): never {
+    const reason = `the cache ${this.cache.name} cannot list its keys, because a tier or other hosts may have more of them`
     const error = withRemedy(
-      new RingspunError('option-invalid', `the cache ${name} cannot list its keys; only a bucket can`),
-      `pass cluster.bucket(name, { conflicts: 'last-write-wins' }) to ${this.library.adapter}`,
+      new RingspunError('option-invalid', reason),
+      `remove a group of entries by clearing its namespace, or its base with the driver's own clear(base); or pass cluster.bucket(name) to ${this.library.adapter}`,
     )
     // Keyv 6 passes the error to its listeners, and ends the iteration as if there were no entries.
     warnOnce(this.library.adapter, error, 'could not serve a listing', 'listing')
@@ -134,8 +173,12 @@ export class CacheStore<T> implements Store<T> {
   }
 }
 
+function isExpired([, expiresAt]: Entry<unknown>): boolean {
+  return expiresAt !== undefined && expiresAt <= threadWall()
+}
+
 function unexpired<T>(entry: Entry<T> | undefined): T | undefined {
-  return entry?.[1] !== undefined && entry[1] <= threadWall() ? undefined : entry?.[0]
+  return entry === undefined || isExpired(entry) ? undefined : entry[0]
 }
 
 /** Returns the prefixes of a key that end with a colon, shortest first. */
@@ -153,15 +196,4 @@ function tagsOf(key: string): string[] {
 /** A tier stores the tags with each value, so they must be short, and have no control characters. */
 function tagOf(prefix: string): string {
   return prefix.length <= nameLengthMax && /^[ -~]+$/.test(prefix) ? prefix : digestOf(prefix)
-}
-
-/** A digest has no colon, and so differs from every plain name. UTF-16 keeps lone surrogates distinct. */
-function digestOf(name: string): string {
-  return createHash('sha256').update(name, 'utf16le').digest('hex')
-}
-
-/** Like `Promise.all`, but fails only once all calls have settled. */
-async function allFinished<R>(calls: readonly Promise<R>[]): Promise<R[]> {
-  await Promise.allSettled(calls)
-  return Promise.all(calls)
 }

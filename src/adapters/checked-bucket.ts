@@ -1,9 +1,10 @@
-// Helpers that all adapters share. Adapters store one value per key, so they need a last-write-wins bucket.
+// Helpers that all adapters share. Adapters store one value per key, so they refuse a bucket with siblings.
 
 import { createHash } from 'node:crypto'
 import { RingspunError, withRemedy } from '../base/errors.js'
 import type { Millis } from '../base/units.js'
 import type { Bucket, PutOptions } from '../client/api/api.js'
+import { describe } from '../client/arguments/keys.js'
 import type { ClusterBucket } from '../client/bucket/bucket.js'
 import { expiresMax } from '../client/bucket/change.js'
 import type { Cache } from '../client/cache/api/api.js'
@@ -49,7 +50,7 @@ function checkBucket<T>(bucket: Bucket<unknown>, adapter: string, needs: BucketN
   if (isCache(bucket)) {
     const reason = `${adapter} needs a bucket, not a cache${whyNoCache ? `, because ${whyNoCache}` : ''}`
     const error = new RingspunError('option-invalid', reason)
-    throw withRemedy(error, "pass cluster.bucket(name, { conflicts: 'last-write-wins' })")
+    throw withRemedy(error, 'pass cluster.bucket(name)')
   }
   if (typeof bucket?.properties !== 'object') {
     const expected = acceptsCache
@@ -58,9 +59,12 @@ function checkBucket<T>(bucket: Bucket<unknown>, adapter: string, needs: BucketN
     throw new RingspunError('option-invalid', `${adapter} takes ${expected}`)
   }
   if (bucket.properties.conflicts !== 'last-write-wins') {
-    const reason = `${adapter} needs a bucket with conflicts 'last-write-wins', and '${bucket.name}' keeps siblings`
+    const reason = `${adapter} needs one value per key, but the bucket '${bucket.name}' keeps siblings`
     const error = new RingspunError('option-invalid', reason, { bucket: bucket.name })
-    throw withRemedy(error, "pass { conflicts: 'last-write-wins' } to cluster.bucket")
+    throw withRemedy(
+      error,
+      'pass a new bucket with { exact: true }, or convert this one with admin.makeExact',
+    )
   }
   if (isLimiter && bucket.properties.home === 'all' && bucket.properties.exact !== true) {
     const reason = `${adapter} needs counters, which the replicated bucket '${bucket.name}' does not support`
@@ -85,19 +89,42 @@ export function warnUnlessReplicated(bucket: object, kind: 'limiter' | 'queue'):
  */
 const keyCharactersMax = 8_192
 
+/** Returns a key that every bucket accepts. */
 export function boundedKey(key: string): string {
+  if (key === '' || !key.isWellFormed()) return `sha256-utf16:${digestOf(key)}`
   return key.length <= keyCharactersMax ? key : `sha256:${createHash('sha256').update(key).digest('hex')}`
+}
+
+/** Hashes the string as UTF-16, which keeps lone surrogates distinct. */
+export function digestOf(text: string): string {
+  return createHash('sha256').update(text, 'utf16le').digest('hex')
 }
 
 /** A TTL of 1,000 years or more counts as infinite. Buckets accept expiry times only up to the year 9999. */
 export const endless: Millis = 1_000 * 366 * 86_400_000
 
 /**
- * Converts a library's TTL into put options. Libraries express "no expiry" as a missing or infinite TTL, and
- * the bucket's own `ttl` then applies. A TTL from the environment is a string, and a negative one has passed.
+ * Reads a library's TTL, and returns 0 if there is none. A TTL from the environment is a string. Throws
+ * `option-invalid` for anything else than a number, which must not be taken for "no expiry".
  */
-export function lifetime(given: Millis | string | null | undefined): Pick<PutOptions, 'ttl' | 'expiresAt'> {
-  const ttl = Number(given)
+export function millisOf(given: unknown): Millis {
+  if (given === undefined || given === null || given === false) return 0
+  const isNumeric =
+    typeof given === 'string' ? given.trim() !== '' : ['number', 'bigint'].includes(typeof given)
+  if (isNumeric && !Number.isNaN(Number(given))) return Number(given)
+  const reason = `a ttl must be a number, got ${describe(given)}`
+  throw withRemedy(
+    new RingspunError('option-invalid', reason, { option: 'ttl' }),
+    'pass the lifetime as a plain number, in milliseconds, or in seconds for unstorage',
+  )
+}
+
+/**
+ * Converts a library's TTL into put options. Libraries express "no expiry" as a missing or infinite TTL, and
+ * the bucket's own `ttl` then applies. A negative TTL has passed.
+ */
+export function lifetime(given: unknown): Pick<PutOptions, 'ttl' | 'expiresAt'> {
+  const ttl = millisOf(given)
   if (ttl < 0) return { expiresAt: expiryAfter(-1_000) }
   return !ttl || ttl >= endless ? {} : { ttl }
 }

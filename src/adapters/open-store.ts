@@ -9,6 +9,7 @@ import { warnOnce } from './adapter-bucket.js'
 import { BucketStore } from './bucket-store.js'
 import { CacheStore } from './cache-store.js'
 import { checkedBucket, isCache, isThenable } from './checked-bucket.js'
+import { HashedKeys, type Stored } from './hashed-keys.js'
 import type { Library, Store } from './store.js'
 
 /** A cache or a bucket, or a promise of one. Calls wait until the promise is settled. */
@@ -39,9 +40,10 @@ export function openStore<T>(source: StoreSource, library: Library): Namespaces<
 }
 
 function namespacesOf<T>(opened: Cache<unknown> | Bucket<unknown>, library: Library): Namespaces<T> {
-  if (isCache(opened)) return (namespace) => new CacheStore(opened, library, namespace)
-  const bucket = checkedBucket<T>(opened, library.adapter, { acceptsCache: true })
-  return (namespace) => new BucketStore(bucket, library, namespace)
+  if (isCache(opened))
+    return (namespace) => new HashedKeys<T>(new CacheStore<Stored<T>>(opened, library, namespace))
+  const bucket = checkedBucket<Stored<T>>(opened, library.adapter, { acceptsCache: true })
+  return (namespace) => new HashedKeys<T>(new BucketStore(bucket, library, namespace))
 }
 
 function whenOpen<T>(opening: Opening<T>, namespace: string, { adapter }: Library): Store<T> {
@@ -63,11 +65,13 @@ function whenOpen<T>(opening: Opening<T>, namespace: string, { adapter }: Librar
     has: (key) => call((open) => open.has(key)),
     set: (key, value, ttl) => call((open) => open.set(key, value, ttl), warnAndThrow),
     setMany: (entries) => call((open) => open.setMany(entries), warnAndThrow),
+    getOrAdd: (key, value, ttl) => call((open) => open.getOrAdd(key, value, ttl)),
     delete: (key) => call((open) => open.delete(key), warnAndThrow),
     deleteMany: (keys) => call((open) => open.deleteMany(keys), warnAndThrow),
     pull: (key) => call((open) => open.pull(key), warnAndThrow),
     clear: (prefix) => call((open) => open.clear(prefix), warnAndThrow),
     keys: (prefix) => call((open) => open.keys(prefix)),
     entries: () => call((open) => open.entries()),
+    mayEvict: () => call((open) => open.mayEvict()),
   }
 }

@@ -28,7 +28,7 @@ interface Clear extends Change<never> {
 /** Starts a change. Later, `isLatest` reports whether no other change of its key has been called since. */
 type Apply<R> = (isLatest: () => boolean) => Promise<R>
 /** Handles the failure of a change. `isLatest` is false if a later change of its key has been called. */
-type OnFailure = (error: unknown, isLatest: boolean) => Promise<never>
+type OnFailure<F = never> = (error: unknown, isLatest: boolean) => Promise<F>
 
 interface NamedCache {
   readonly name: string
@@ -71,15 +71,27 @@ export class PendingChanges<V> {
     return (await within(outcomes, { ms: otherObjectMsMax })) && read()
   }
 
-  /** Tracks a set, which `apply` starts after the earlier clears of its key. */
-  set(key: string, value: V, apply: Apply<void>, onFailure: OnFailure): Promise<void> {
+  /** Resolves when the unfinished changes of the keys with this prefix, through any object, have settled. */
+  async settled(prefix: string): Promise<void> {
+    const earlier: Change<unknown>[] = []
+    for (const { name, changes, clears } of busy) {
+      if (name !== this.name) continue
+      for (const [key, change] of changes) if (key.startsWith(prefix)) earlier.push(change)
+      for (const clear of clears)
+        if (prefix.startsWith(clear.prefix) || clear.prefix.startsWith(prefix)) earlier.push(clear)
+    }
+    await Promise.all(earlier.map(outcomeOf))
+  }
+
+  /** Tracks a set, which `apply` starts after the earlier clears of its key. Resolves to true if it succeeds. */
+  set(key: string, value: V, apply: Apply<void>, onFailure: OnFailure<false>): Promise<boolean> {
     const clears = this.clearsOf(key)
-    if (clears.length === 0) return this.change(key, value, apply, onFailure)
     const applyLater: Apply<void> = async (isLatest) => {
       await Promise.all(clears.map(outcomeOf))
       if (isLatest()) await apply(isLatest)
     }
-    return this.change(key, value, applyLater, onFailure)
+    const changed = this.change(key, value, clears.length === 0 ? apply : applyLater, onFailure)
+    return changed.then((result) => result !== false)
   }
 
   /** Resolves to whether the key existed. The cache cannot know that if it has yet to receive a set. */
@@ -90,7 +102,7 @@ export class PendingChanges<V> {
   }
 
   /** Starts a change at once, and tracks it until it has settled. `value` is undefined for a removal. */
-  change<R>(key: string, value: V | undefined, apply: Apply<R>, onFailure: OnFailure): Promise<R> {
+  change<R, F>(key: string, value: V | undefined, apply: Apply<R>, onFailure: OnFailure<F>): Promise<R | F> {
     const isLatest = () => this.changes.get(key) === change
     const forget = () => {
       const wasLatest = isLatest()

@@ -6,6 +6,7 @@
 
 import type { Millis } from '../base/units.js'
 import type { AdapterBucket } from './adapter-bucket.js'
+import { boundedKey } from './checked-bucket.js'
 
 /**
  * One revalidation. Entries created before `before` are stale, and are served while being regenerated. From
@@ -109,5 +110,5 @@ function marksOf(stored: readonly Mark[] | TagTimes | undefined): readonly Mark[
 }
 
 function keyOf(tag: string): string {
-  return `tag:${tag}`
+  return boundedKey(`tag:${tag}`)
 }

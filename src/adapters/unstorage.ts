@@ -1,7 +1,9 @@
 // The `ringspun/unstorage` entry point, which makes a cache or a bucket a driver for unstorage, and thus for
 // Nitro's storage and caches.
 
-import type { BucketSource } from './checked-bucket.js'
+import { types } from 'node:util'
+import { isBytes } from '../base/bytes.js'
+import { type BucketSource, millisOf } from './checked-bucket.js'
 import { openStore, type StoreSource } from './open-store.js'
 import { checkPeerVersion } from './peer-versions.js'
 
@@ -26,12 +28,12 @@ export interface UnstorageDriver {
   setItem(key: string, value: string, options?: SetOptions): Promise<void>
   setItemRaw(key: string, value: string | object, options?: SetOptions): Promise<void>
   removeItem(key: string): Promise<void>
-  /** Lists the keys of a bucket. On a cache, it fails with `option-invalid`. */
+  /** Lists the keys under a base. On a cache with a tier or `home: 'all'`, it fails with `option-invalid`. */
   getKeys(base: string | undefined): Promise<string[]>
   clear(base: string | undefined): Promise<void>
 }
 
-const library = { adapter: 'unstorageDriver', separator: ':', clearsByPrefix: true, isStorage: true }
+const library = { adapter: 'unstorageDriver', separator: ':', clearsByPrefix: true, role: 'storage' } as const
 
 /**
  * Creates a driver: `createStorage({ driver: unstorageDriver(cluster.cache('pages')) })`. A bucket stores
@@ -43,7 +45,7 @@ export function unstorageDriver(of: StoreSource): UnstorageDriver {
   const store = openStore<string | object>(of, library)('')
   const get = async (key: string) => (await store.get(key)) ?? null
   const set = async (key: string, value: string | object, options?: SetOptions) => {
-    await store.set(key, value, options?.ttl ? options.ttl * 1000 : undefined)
+    await store.set(key, value, ttlOf(options))
   }
   return {
     name: 'ringspun',
@@ -55,7 +57,7 @@ export function unstorageDriver(of: StoreSource): UnstorageDriver {
     },
     getItemRaw: get,
     setItem: set,
-    setItemRaw: set,
+    setItemRaw: async (key, value, options) => set(key, storable(value), options),
     removeItem: async (key) => {
       await store.delete(key)
     },
@@ -65,4 +67,21 @@ export function unstorageDriver(of: StoreSource): UnstorageDriver {
       await store.clear(base ?? '')
     },
   }
+}
+
+/** Converts the lifetime to milliseconds. An unreadable one is passed on, for the store to refuse the write. */
+function ttlOf(options: SetOptions | undefined): unknown {
+  try {
+    return millisOf(options?.ttl) * 1000
+  } catch {
+    return options?.ttl
+  }
+}
+
+/** Binary data of any type, such as the body of a response, is stored as its bytes. */
+function storable(raw: string | object): string | object {
+  if (types.isAnyArrayBuffer(raw)) return new Uint8Array(raw)
+  return ArrayBuffer.isView(raw) && !isBytes(raw)
+    ? new Uint8Array(raw.buffer, raw.byteOffset, raw.byteLength)
+    : raw
 }
