@@ -72,7 +72,7 @@ export class TagRecords {
     await Promise.all(keys.map((key, at) => found[at] ?? this.addRecord(key, createdAt - 1)))
   }
 
-  /** Returns the key's record, which is a deletion at `deletedAt` if there was none, or if the store fails. */
+  /** Returns the key's record, or a deletion at `deletedAt` if there was none or the store fails. */
   private addRecord(key: string, deletedAt: Millis): Promise<string> {
     const times = { logicalExpiration: deletedAt + recordMs, tags: [], createdAt: deletedAt }
     const record = JSON.stringify({ value: deletedAt, ...times })

@@ -83,7 +83,7 @@ export class PendingChanges<V> {
     await Promise.all(earlier.map(outcomeOf))
   }
 
-  /** Tracks a set, which `apply` starts after the earlier clears of its key. Resolves to true if it succeeds. */
+  /** Tracks a set, which `apply` starts after the earlier clears of its key. Resolves to its success. */
   set(key: string, value: V, apply: Apply<void>, onFailure: OnFailure<false>): Promise<boolean> {
     const clears = this.clearsOf(key)
     const applyLater: Apply<void> = async (isLatest) => {

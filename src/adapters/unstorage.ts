@@ -69,7 +69,7 @@ export function unstorageDriver(of: StoreSource): UnstorageDriver {
   }
 }
 
-/** Converts the lifetime to milliseconds. An unreadable one is passed on, for the store to refuse the write. */
+/** Converts the lifetime to milliseconds. An unreadable one is passed on, for the store to refuse. */
 function ttlOf(options: SetOptions | undefined): unknown {
   try {
     return millisOf(options?.ttl) * 1000
