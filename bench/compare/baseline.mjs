@@ -15,7 +15,7 @@ const depths = [1, 64, 256]
 
 export async function run({ seconds }) {
   const { dir, remove } = temporaryDirectory()
-  const cluster = await Cluster.open({ dir, n: 3, r: 2, w: 2, dw: 0, log: () => {} })
+  const cluster = await Cluster.open({ conflicts: 'siblings', dir, n: 3, r: 2, w: 2, dw: 0, log: () => {} })
   const bucket = cluster.bucket('default')
   const cache = cluster.bucket('cache', { conflicts: 'last-write-wins', durability: 'memory' })
   const server = await startRedisServer({ cluster, host: '127.0.0.1', port: 0 })

@@ -42,6 +42,8 @@ async function startServers(against, dir) {
         'serve',
         '--dir',
         `${dir}/${name}-data`,
+        '--conflicts',
+        'last-write-wins',
         '--dw',
         '0',
         ...listen(number),

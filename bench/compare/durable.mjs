@@ -56,7 +56,15 @@ export async function run({ seconds, options }) {
 }
 
 async function openAll(dir, value, without) {
-  const cluster = await Cluster.open({ dir: `${dir}/ringspun`, n: 3, r: 2, w: 2, dw: 1, log: () => {} })
+  const cluster = await Cluster.open({
+    conflicts: 'siblings',
+    dir: `${dir}/ringspun`,
+    n: 3,
+    r: 2,
+    w: 2,
+    dw: 1,
+    log: () => {},
+  })
   const bucket = cluster.bucket('default')
   const opened = [
     [() => openRedisDurable(dir), '1, fsynced'],
@@ -101,6 +109,7 @@ async function openAll(dir, value, without) {
 /** Opens a single-node cluster, to show what three nodes cost beyond one log and one thread. */
 async function openAlone(dir, value) {
   const cluster = await Cluster.open({
+    conflicts: 'siblings',
     dir: `${dir}/alone`,
     nodes: 1,
     n: 1,

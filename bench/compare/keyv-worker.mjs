@@ -24,7 +24,7 @@ let [oldest, next] = [0, 0]
 
 async function openRingspun(name, dir) {
   const shared = { lingerMs: 0, memory: name === 'socket' ? name : undefined }
-  const cluster = await Cluster.open({ dir, shared, threads: 3, log: () => {} })
+  const cluster = await Cluster.open({ conflicts: 'siblings', dir, shared, threads: 3, log: () => {} })
   const properties = { conflicts: 'last-write-wins', durability: 'memory', memory, n: 1, r: 1, w: 1 }
   return {
     store: keyvStore(
@@ -34,7 +34,7 @@ async function openRingspun(name, dir) {
     async close() {
       await cluster.close()
       // Opening the directory for exclusive use waits until the holder has released it.
-      await (await Cluster.open({ dir, log: () => {} })).close()
+      await (await Cluster.open({ conflicts: 'siblings', dir, log: () => {} })).close()
     },
   }
 }

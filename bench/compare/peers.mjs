@@ -83,6 +83,7 @@ export async function run({ seconds, options }) {
 
 function openOurs(dir) {
   return Cluster.open({
+    conflicts: 'siblings',
     dir: `${dir}/ringspun`,
     n: 3,
     r: 2,

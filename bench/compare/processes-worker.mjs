@@ -17,7 +17,7 @@ const keyOf = (i) => names[i % keys]
 async function openCluster() {
   const cluster =
     handle === undefined
-      ? await Cluster.open({ ...options, dir, shared: { lingerMs: 0 } })
+      ? await Cluster.open({ conflicts: 'siblings', ...options, dir, shared: { lingerMs: 0 } })
       : await Cluster.attach(handle)
   const bucket = cluster.bucket('default')
   await bucket.putMany(

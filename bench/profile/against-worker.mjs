@@ -14,7 +14,7 @@ async function load({ build, dir }) {
   const { exports } = JSON.parse(readFileSync(join(build, 'package.json'), 'utf8'))
   const entry = (name) => import(pathToFileURL(join(build, exports[name].import.default)))
   const { Cluster } = await entry('.')
-  const defaults = { dir, nodes: 3, memory: 64 * 2 ** 20, log: () => {} }
+  const defaults = { dir, conflicts: 'siblings', nodes: 3, memory: 64 * 2 ** 20, log: () => {} }
   return { dir, entry, openCluster: (options) => Cluster.open({ ...defaults, ...options }) }
 }
 

@@ -38,7 +38,12 @@ export async function run({ options }) {
 }
 
 async function withBucket({ n, r, w }, use) {
-  const cluster = await Cluster.open({ nodes: 3, memory: 32 * 1024 * 1024, log: () => {} })
+  const cluster = await Cluster.open({
+    conflicts: 'siblings',
+    nodes: 3,
+    memory: 32 * 1024 * 1024,
+    log: () => {},
+  })
   try {
     const mode = { conflicts: 'last-write-wins', durability: 'memory' }
     return await use(cluster, cluster.bucket('cache', { ...mode, n, r, w, memory }))

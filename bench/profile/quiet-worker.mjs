@@ -11,7 +11,7 @@ const warmUpSeconds = 60
 async function open() {
   if (build === undefined) return (await import('../stores/redis.mjs')).openRedisDurable(dir)
   const { Cluster } = await import(pathToFileURL(`${build}/dist/ringspun.js`).href)
-  const cluster = await Cluster.open({ dir, nodes })
+  const cluster = await Cluster.open({ conflicts: 'siblings', dir, nodes })
   const bucket = cluster.bucket('quiet')
   return { pids: [], set: (key, value) => bucket.put(key, value), close: () => cluster.close() }
 }

@@ -21,7 +21,15 @@ const warmUps = 3
 export async function run({ seconds, options }) {
   const loads = (options.loads ?? '1000,4000').split(',').map(Number)
   const { dir, remove, fileSystem } = diskDirectory(options.dir)
-  const cluster = await Cluster.open({ dir: `${dir}/ringspun`, n: 3, r: 2, w: 2, dw: 0, log: () => {} })
+  const cluster = await Cluster.open({
+    conflicts: 'siblings',
+    dir: `${dir}/ringspun`,
+    n: 3,
+    r: 2,
+    w: 2,
+    dw: 0,
+    log: () => {},
+  })
   const bucket = cluster.bucket('default')
   const cache = cluster.bucket('cache', { conflicts: 'last-write-wins', durability: 'memory' })
   const echo = openEcho()

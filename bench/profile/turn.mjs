@@ -20,7 +20,16 @@ const value = Buffer.alloc(100, 'x')
 
 export async function run({ seconds }) {
   const { dir, remove } = temporaryDirectory()
-  const cluster = await Cluster.open({ dir, nodes: 3, n: 3, r: 2, w: 2, dw: 0, log: () => {} })
+  const cluster = await Cluster.open({
+    conflicts: 'siblings',
+    dir,
+    nodes: 3,
+    n: 3,
+    r: 2,
+    w: 2,
+    dw: 0,
+    log: () => {},
+  })
   const bucket = cluster.bucket('default')
   const cache = cluster.bucket('cache', { conflicts: 'last-write-wins', durability: 'memory' })
   const cases = [

@@ -71,7 +71,17 @@ function memoryFor(objects) {
 }
 
 function open(dir, memory) {
-  return Cluster.open({ dir, nodes: 3, n: 3, r: 2, w: 2, dw: 0, memory, log: () => {} })
+  return Cluster.open({
+    conflicts: 'siblings',
+    dir,
+    nodes: 3,
+    n: 3,
+    r: 2,
+    w: 2,
+    dw: 0,
+    memory,
+    log: () => {},
+  })
 }
 
 async function fill(objects, dir, memory) {

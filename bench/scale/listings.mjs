@@ -138,7 +138,17 @@ async function besideRedis(objects, dir) {
   )
   if (redis === undefined) return undefined
   const main = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url))
-  const serve = [main, 'serve', '--dir', `${dir}/served`, '--dw', '0', ...listen(ownPort)]
+  const serve = [
+    main,
+    'serve',
+    '--dir',
+    `${dir}/served`,
+    '--conflicts',
+    'last-write-wins',
+    '--dw',
+    '0',
+    ...listen(ownPort),
+  ]
   const own = await startProgram(process.execPath, serve, `${dir}/own`)
   const servers = [
     { name: 'redis', port },

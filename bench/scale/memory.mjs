@@ -12,7 +12,7 @@ const keyBytes = 'default\0'.length + keyOf(0).length
 export async function run() {
   const results = []
   for (const bytes of [10, 100, 1024]) {
-    const cluster = await Cluster.open({ nodes: 3, n: 3, r: 2, w: 3, log: () => {} })
+    const cluster = await Cluster.open({ conflicts: 'siblings', nodes: 3, n: 3, r: 2, w: 3, log: () => {} })
     await cluster
       .bucket('default')
       .putMany(Array.from({ length: keys }, (_, i) => [keyOf(i), Buffer.alloc(bytes, 'x')]))

@@ -19,7 +19,13 @@ const since = (from) => performance.now() - from
 
 async function open({ build, dir, kind, transport, sender }) {
   const { Cluster } = await import(pathToFileURL(`${build}/dist/ringspun.js`))
-  cluster = await Cluster.open({ dir: `${dir}/data`, threads: 3, log: () => {}, ...transports[transport] })
+  cluster = await Cluster.open({
+    dir: `${dir}/data`,
+    conflicts: 'siblings',
+    threads: 3,
+    log: () => {},
+    ...transports[transport],
+  })
   const target = kinds[kind].open(cluster)
   let id = sender * 100_040_000
   write = () =>

@@ -49,7 +49,13 @@ export async function run({ options }) {
 async function measure(folder, parent, kind, pauseMs) {
   const { Cluster } = await import(pathToFileURL(`${folder}/dist/ringspun.js`))
   const { dir, remove } = temporaryDirectory(parent)
-  const cluster = await Cluster.open({ dir, threads: 3, log: () => {}, ...kind.cluster })
+  const cluster = await Cluster.open({
+    conflicts: 'siblings',
+    dir,
+    threads: 3,
+    log: () => {},
+    ...kind.cluster,
+  })
   const bucket = cluster.bucket('things', kind.bucket)
   const latencies = []
   let [keys, failed] = [0, 0]

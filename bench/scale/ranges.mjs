@@ -25,7 +25,7 @@ export async function run({ seconds, options }) {
   const settings = { dir, nodes: 3, dw: 0, conflicts: 'last-write-wins', log: () => {} }
   const memory = Number(options.memory ?? Math.min(4095, Math.max(256, Math.ceil(objects / 2000)))) * 2 ** 20
   const open = async () => {
-    const cluster = await Cluster.open({ ...settings, memory })
+    const cluster = await Cluster.open({ conflicts: 'siblings', ...settings, memory })
     return { cluster, orders: cluster.bucket('orders', { indexes }) }
   }
   try {

@@ -69,7 +69,7 @@ const calls = {
   /** Resolves to false while the holder process is still exiting. */
   async open(build, options) {
     const { Cluster } = await import(pathToFileURL(`${build}/dist/index.js`))
-    cluster = await Cluster.open({ ...options, log: () => {} }).catch((error) => {
+    cluster = await Cluster.open({ conflicts: 'siblings', ...options, log: () => {} }).catch((error) => {
       if (error.code !== 'data-dir-locked') throw error
     })
     bucket = cluster?.bucket('users')

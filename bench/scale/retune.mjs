@@ -33,7 +33,7 @@ export async function run({ seconds, options }) {
   const settings = { dir: `${dir}/data`, nodes: Math.max(3, from, to), timeout: 60_000 }
   const shared = { ...settings, shared: { lingerMs: 0 } }
   const pidFile = `${settings.dir}/processes/pid`
-  const cluster = await Cluster.open({ ...shared, log: () => {} })
+  const cluster = await Cluster.open({ conflicts: 'siblings', ...shared, log: () => {} })
   const client = startWorker(new URL('retune-worker.mjs', import.meta.url))
   const results = []
   const measure = async (phase, work) => {

@@ -38,7 +38,7 @@ export async function run({ seconds, options }) {
 async function ofCluster(nodes, seconds) {
   const n = Math.min(3, nodes)
   const quorum = Math.min(2, nodes)
-  const cluster = await Cluster.open({ nodes, n, r: quorum, w: quorum, log: () => {} })
+  const cluster = await Cluster.open({ conflicts: 'siblings', nodes, n, r: quorum, w: quorum, log: () => {} })
   const workers = []
   try {
     const bucket = cluster.bucket('default')

@@ -11,6 +11,7 @@ import { say, sleep } from './tools.mjs'
 const { seed, ...given } = JSON.parse(process.argv[2])
 const lines = []
 const options = {
+  conflicts: 'siblings',
   ...given,
   nodes: 3,
   partitions: 4,

@@ -35,6 +35,7 @@ export async function staged(cycles, only = '') {
   const { Cluster } = await import(pathToFileURL(join(dist, 'index.js')).href)
   const tally = new Tally(`threads that end at each of ${all.length} stages, w 1, dw 0`)
   const cluster = await Cluster.open({
+    conflicts: 'siblings',
     ...commonOptions,
     nodes: 16,
     partitions: 64,

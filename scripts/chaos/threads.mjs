@@ -23,6 +23,7 @@ async function hurt(name, nodes, cycles, act) {
     const lines = []
     const log = (_level, text) => lines.push(text)
     const cluster = await Cluster.open({
+      conflicts: 'siblings',
       ...commonOptions,
       nodes,
       partitions: 64,

@@ -29,7 +29,12 @@ function flush() {
 }
 
 const lines = []
-const cluster = await Cluster.open({ dir, ...options, log: (_level, text) => lines.push(text) })
+const cluster = await Cluster.open({
+  conflicts: 'siblings',
+  dir,
+  ...options,
+  log: (_level, text) => lines.push(text),
+})
 const siblings = cluster.bucket('chaos', bucket)
 
 /** Gives the odd keys to a last-write-wins bucket, because a run stores only such copies in its own loop. */

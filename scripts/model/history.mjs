@@ -97,7 +97,7 @@ function planRuns({ fitsInMemory, nodes }, choose, current, earlier) {
       durability: choose.oneOf('disk', 'disk', 'os', fitsInMemory ? 'memory' : 'disk'),
       dw: choose.oneOf(1, 1, 1, 0),
       ttl: choose.oneOf(0, 0, hour),
-      ...(at > 0 && choose.oneOf({}, { conflicts: 'last-write-wins' })),
+      conflicts: at === 0 ? 'siblings' : choose.oneOf('siblings', 'last-write-wins'),
       clockEntries: choose.oneOf(30, 40),
       threads: choose.oneOf(0, 0, 0, 0, 0, 1, 1, 3),
       memory: (fitsInMemory ? 32 : choose.oneOf(4, 4, 32)) * MiB,

@@ -134,7 +134,9 @@ const buckets = () =>
       return Cluster.open({ dir: `./data-${host}`, home, conflicts: 'last-write-wins' })
     }
     const clusters = [await open('a'), await open('b')]
-    const [here, there] = clusters.map((cluster) => cluster.bucket('carts', { home: 'all' }))
+    const [here, there] = clusters.map((cluster) =>
+      cluster.bucket('carts', { conflicts: 'siblings', home: 'all' }),
+    )
     await here.put('ann', 'milk', { home: true })
     const { value } = await there.get('ann', { home: true })
     await Promise.all(clusters.map((cluster) => cluster.close()))

@@ -25,6 +25,7 @@ async function open(name, build, host) {
   const load = (file) => import(pathToFileURL(join(builds[build], 'dist', file)))
   const [{ Cluster }, { jetstream }] = [await load('index.js'), await load('adapters/jetstream.js')]
   const cluster = await Cluster.open({
+    conflicts: 'siblings',
     ...{ dir: join(scratch, name, host), nodes: 1, threads: 0, partitions: 4, reapAfterMs: 2_000 },
     ...{ timeout: 60_000, log: () => {}, home: jetstream({ name, host, connect: nats.connect }) },
   })

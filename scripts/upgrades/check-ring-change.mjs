@@ -19,7 +19,13 @@ const buckets = { one: { n: 1, r: 1, w: 1 }, three: {} }
 
 async function using(build, dir, use) {
   const { Cluster } = await import(pathToFileURL(join(builds[build], 'dist/index.js')))
-  const cluster = await Cluster.open({ dir, nodes: 3, partitions: 64, timeout: 60_000 })
+  const cluster = await Cluster.open({
+    conflicts: 'siblings',
+    dir,
+    nodes: 3,
+    partitions: 64,
+    timeout: 60_000,
+  })
   try {
     await use(cluster)
   } finally {

@@ -187,7 +187,7 @@ test('a rate limiter passes an outage on to its library without a warning', asyn
 
 test('calls overtake two long clears, see no cleared value, and keep what they write', async () => {
   // The packaged library shares no module with this adapter.
-  const packaged = await Cluster.open({ ...options, timeout: 60_000 })
+  const packaged = await Cluster.open({ conflicts: 'siblings', ...options, timeout: 60_000 })
   onTestFinished(() => packaged.close())
   const bucket = packaged.bucket('long-clear', { n: 1, r: 1, w: 1 })
   const store = Object.assign(keyvStore(bucket), { namespace: 'site' })

@@ -87,7 +87,13 @@ test('a report of the wrong shape gives a typed error, and its strings stay text
 })
 
 test('status shows automatic key lists, and the progress of the nodes that are building indexes', async () => {
-  const cluster = await Cluster.open({ nodes: 3, memory: 16 << 20, partitions: 8, log: () => {} })
+  const cluster = await Cluster.open({
+    conflicts: 'siblings',
+    nodes: 3,
+    memory: 16 << 20,
+    partitions: 8,
+    log: () => {},
+  })
   onTestFinished(() => cluster.close())
   const report = cluster.status()
   const builds = [
@@ -113,7 +119,13 @@ test('an argument with escape sequences is quoted as text', async () => {
 })
 
 test('an explanation shows a key with escape sequences as text', async () => {
-  const cluster = await Cluster.open({ nodes: 3, memory: 16 << 20, partitions: 8, log: () => {} })
+  const cluster = await Cluster.open({
+    conflicts: 'siblings',
+    nodes: 3,
+    memory: 16 << 20,
+    partitions: 8,
+    log: () => {},
+  })
   onTestFinished(() => cluster.close())
   const { explanation } = await cluster.bucket('notes').put(hostile, 1, { explain: true })
   expect(String(explanation)).toContain('forged')

@@ -35,7 +35,7 @@ beforeAll(async () => {
   await cluster.admin.dropBucket('dropped')
   await cluster.close()
   // The next open turns the logs into tables.
-  await (await Cluster.open({ ...options, dir: intact })).close()
+  await (await Cluster.open({ conflicts: 'siblings', ...options, dir: intact })).close()
 }, 120_000)
 
 function filesIn(dir: string): string[] {
@@ -106,7 +106,14 @@ it('salvage finds a key that only a set-aside store still has', async () => {
 
 it('salvage finds the keys that exist only as hints, in more buckets than it buffers', async () => {
   const dir = temporary()
-  const cluster = await Cluster.open({ ...options, dir, partitions: 2, nodes: 2, n: 1 })
+  const cluster = await Cluster.open({
+    conflicts: 'siblings',
+    ...options,
+    dir,
+    partitions: 2,
+    nodes: 2,
+    n: 1,
+  })
   await cluster.admin.pauseHints(2)
   cluster.faults.isolate(2)
   const entries = keys.slice(0, 30).map((key) => [key, key] as const)
@@ -139,7 +146,7 @@ it('the commands refuse a directory that is open or has no cluster, and a backup
   const dir = withCorrupt()
   expectRefused(ringspun('salvage', join(dir, 'saved.rsb'), '--dir', dir), 64, 'outside the data directory')
   await expect(salvageDirectory(temporary(), {})).rejects.toMatchObject({ code: 'data-dir-invalid' })
-  const cluster = await Cluster.open({ ...options, dir })
+  const cluster = await Cluster.open({ conflicts: 'siblings', ...options, dir })
   const refused = salvageDirectory(dir, {}).finally(() => cluster.close())
   await expect(refused).rejects.toMatchObject({
     code: 'data-dir-locked',

@@ -129,7 +129,17 @@ describe('ringspun serve', () => {
 
   test('works with memory durability', async () => {
     const dir = temporary()
-    const serving = await serve('--dir', dir, '--durability', 'memory', '--dw', '0', ...few)
+    const serving = await serve(
+      '--dir',
+      dir,
+      '--conflicts',
+      'last-write-wins',
+      '--durability',
+      'memory',
+      '--dw',
+      '0',
+      ...few,
+    )
     const connection = await Connection.open(serving.port)
     expect(await connection.say('SET', 'k', 'v')).toBe('OK')
     expect(await connection.say('GET', 'k')).toBe('v')

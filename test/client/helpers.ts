@@ -5,8 +5,17 @@ import { afterAll, expect, onTestFinished } from 'vitest'
 import { Cluster, type ClusterOptions, RingspunError } from '../../dist/index.js'
 import { placement } from '../support/placement.js'
 
-/** Three nodes, few partitions and no disk, so that the cluster starts quickly. */
-export const small: ClusterOptions = { nodes: 3, partitions: 8, memory: 32 * 1024 * 1024, log: () => {} }
+/**
+ * Three nodes, few partitions and no disk, so that the cluster starts quickly. Buckets have siblings, and
+ * thus accept any quorums. For the default mode, pass `conflicts: undefined`.
+ */
+export const small: ClusterOptions = {
+  conflicts: 'siblings',
+  nodes: 3,
+  partitions: 8,
+  memory: 32 * 1024 * 1024,
+  log: () => {},
+}
 
 /** Opens a cluster that is closed when the test finishes. */
 export async function openSmall(options: ClusterOptions = {}): Promise<Cluster> {

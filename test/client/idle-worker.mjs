@@ -8,7 +8,9 @@ const buckets = new Map()
 let cluster
 
 export default async function connect({ handle, options }) {
-  cluster = await (handle ? Cluster.attach(handle) : Cluster.open({ ...options, log: () => {} }))
+  cluster = await (handle
+    ? Cluster.attach(handle)
+    : Cluster.open({ conflicts: 'siblings', ...options, log: () => {} }))
 }
 
 /** Writes through the existing `Bucket` object, unless there are options. Returns what the write saw. */

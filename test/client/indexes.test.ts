@@ -17,7 +17,7 @@ afterAll(() => rmSync(dir, { recursive: true, force: true }))
 function use<R>(act: (buckets: Buckets) => R): R {
   const directory = openDataDirectory(dir, { nodes: 3, partitions: 8, hash: undefined }, '0.0.0')
   try {
-    const settings = checkClusterOptions({ dir, nodes: 3 })
+    const settings = checkClusterOptions({ dir, conflicts: 'siblings', nodes: 3 })
     return act(new Buckets(settings, new CatalogFiles(directory, settings)))
   } finally {
     directory.close()

@@ -122,7 +122,7 @@ describe('a bucket that becomes durable', () => {
 
   it('survives kill -9 once RS.BUCKET has replied', async () => {
     const options = ['--dir', temporary(), '--nodes', '1', '--partitions', '8', '--memory', '32']
-    const first = await serve(...options, '--durability', 'memory')
+    const first = await serve(...options, '--conflicts', 'last-write-wins', '--durability', 'memory')
     const before = await Connection.open(first.port)
     for (const line of ['SET k 0', 'SELECT 1', 'SET k 1']) await before.say(...line.split(' '))
     for (const name of ['default', '@1']) await before.say('RS.BUCKET', name, 'DURABILITY', 'disk')

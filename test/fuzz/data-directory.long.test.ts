@@ -25,6 +25,7 @@ let dir: string
 beforeAll(async () => {
   dir = mkdtempSync(join(tmpdir(), 'ringspun-fuzz-'))
   const cluster = await Cluster.open({
+    conflicts: 'siblings',
     dir,
     nodes: 3,
     partitions: 8,
@@ -176,7 +177,7 @@ describe('a corrupt buckets.json is refused by name, and left unchanged', () => 
     const whole = readFileSync(path)
     replaceFile(path, json)
     try {
-      const error: unknown = await Cluster.open({ dir, log: () => {} }).then(
+      const error: unknown = await Cluster.open({ conflicts: 'siblings', dir, log: () => {} }).then(
         async (cluster) => {
           await cluster.close()
           return undefined

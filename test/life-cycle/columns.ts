@@ -207,7 +207,10 @@ export const columns: Readonly<Record<string, Column>> = {
   'a clock that steps back': clockStep(-hourMs),
   'a default of one replica': withDefaults({ n: 1, r: 1, w: 1 }, (deployment) => deployment.wipeEachNode()),
   'a short default ttl': withDefaults({ ttl: hourMs / 12 }, ({ witness }) => witness('stepClock', hourMs)),
-  'a default of no durability': withDefaults({ durability: 'memory' }, (deployment) => deployment.close()),
+  'a default of no durability': withDefaults({ conflicts: 'siblings', durability: 'memory' }, (deployment) =>
+    deployment.close(),
+  ),
+  'a default of siblings': withDefaults({ conflicts: 'siblings' }),
   'a default of last-write-wins': withDefaults({ conflicts: 'last-write-wins' }),
   'a full disk': {
     ...fullDisk,

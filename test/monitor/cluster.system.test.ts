@@ -20,7 +20,13 @@ await cluster.close()
 `
 
 test('gets, writes and siblings of every thread are counted', async () => {
-  const cluster = await Cluster.open({ nodes: 3, memory: 16 << 20, partitions: 16, log: () => {} })
+  const cluster = await Cluster.open({
+    conflicts: 'siblings',
+    nodes: 3,
+    memory: 16 << 20,
+    partitions: 16,
+    log: () => {},
+  })
   onTestFinished(() => cluster.close())
   const value = (name: string) => {
     const line = metricsOf(cluster)
@@ -59,9 +65,9 @@ test.each([undefined, 'socket'] as const)(
   'a process that shares the cluster reports the activity of all processes (memory: %s)',
   async (memory) => {
     const options = { dir: sharedDirectory(), memory: 16 << 20, partitions: 16, log: () => {} }
-    const writer = await Cluster.open({ ...options, shared: { lingerMs: 0 } })
+    const writer = await Cluster.open({ conflicts: 'siblings', ...options, shared: { lingerMs: 0 } })
     onTestFinished(() => writer.close())
-    const cluster = await Cluster.open({ ...options, shared: { lingerMs: 0, memory } })
+    const cluster = await Cluster.open({ conflicts: 'siblings', ...options, shared: { lingerMs: 0, memory } })
     onTestFinished(() => cluster.close())
     await writer.bucket('carts').put('cart', 'a')
     const count = 'ringspun_bucket_operations_total{bucket="carts",operation="write"} 1\n'
@@ -75,7 +81,13 @@ test.each([undefined, 'socket'] as const)(
 )
 
 test('a failed request is counted by its outcome, but an unmet condition counts as ok', async () => {
-  const cluster = await Cluster.open({ nodes: 3, memory: 16 << 20, partitions: 16, log: () => {} })
+  const cluster = await Cluster.open({
+    conflicts: 'siblings',
+    nodes: 3,
+    memory: 16 << 20,
+    partitions: 16,
+    log: () => {},
+  })
   onTestFinished(() => cluster.close())
   const puts = (outcome: string, count: number) =>
     `ringspun_operations_total{operation="put",outcome="${outcome}"} ${count}\n`
@@ -89,7 +101,13 @@ test('a failed request is counted by its outcome, but an unmet condition counts 
 })
 
 test('the dashboard opens on a free port, keys are shown as text, and invalid options are refused', async () => {
-  const cluster = await Cluster.open({ nodes: 3, memory: 16 << 20, partitions: 16, log: () => {} })
+  const cluster = await Cluster.open({
+    conflicts: 'siblings',
+    nodes: 3,
+    memory: 16 << 20,
+    partitions: 16,
+    log: () => {},
+  })
   onTestFinished(() => cluster.close())
   const carts = cluster.bucket('carts')
   await carts.put('ann', { milk: 1 }, { ttl: 60_000 })
@@ -125,7 +143,13 @@ test('the dashboard opens on a free port, keys are shown as text, and invalid op
 })
 
 test('caches have their own metrics', async () => {
-  const cluster = await Cluster.open({ nodes: 3, memory: 16 << 20, partitions: 16, log: () => {} })
+  const cluster = await Cluster.open({
+    conflicts: 'siblings',
+    nodes: 3,
+    memory: 16 << 20,
+    partitions: 16,
+    log: () => {},
+  })
   onTestFinished(() => cluster.close())
   const cache = cluster.cache('pages')
   await cache.getOrSet('a', () => 'A')
@@ -139,7 +163,13 @@ test('caches have their own metrics', async () => {
 })
 
 test('transactions are counted by outcome', async () => {
-  const cluster = await Cluster.open({ nodes: 3, memory: 16 << 20, partitions: 16, log: () => {} })
+  const cluster = await Cluster.open({
+    conflicts: 'siblings',
+    nodes: 3,
+    memory: 16 << 20,
+    partitions: 16,
+    log: () => {},
+  })
   onTestFinished(() => cluster.close())
   const keys = [[cluster.bucket('bank', { exact: true }), 'a']] as const
   for (let time = 0; time < 3; time++) await cluster.update(keys, () => [1], { id: 'once' })
@@ -150,7 +180,13 @@ test('transactions are counted by outcome', async () => {
 })
 
 test('caches beyond the limit of named ones are counted together', async () => {
-  const cluster = await Cluster.open({ nodes: 3, memory: 16 << 20, partitions: 16, log: () => {} })
+  const cluster = await Cluster.open({
+    conflicts: 'siblings',
+    nodes: 3,
+    memory: 16 << 20,
+    partitions: 16,
+    log: () => {},
+  })
   onTestFinished(() => cluster.close())
   const count = 3 * limits.bucketsNamedMax
   for (let at = 0; at < count; at++) await cluster.cache(`cache-${at}`).getOrSet('key', () => at)

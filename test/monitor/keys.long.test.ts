@@ -11,7 +11,14 @@ import { temporary } from '../runtime/threads/cluster-helpers.js'
 import { hasChromium, Page } from './browser.js'
 
 async function open(options = {}) {
-  const cluster = await Cluster.open({ nodes: 3, memory: 32 << 20, partitions: 8, log: () => {}, ...options })
+  const cluster = await Cluster.open({
+    conflicts: 'siblings',
+    nodes: 3,
+    memory: 32 << 20,
+    partitions: 8,
+    log: () => {},
+    ...options,
+  })
   onTestFinished(() => cluster.close())
   return cluster
 }

@@ -11,6 +11,7 @@ import { temporary } from '../runtime/threads/cluster-helpers.js'
 /** Opens a cluster. Each call of `view` takes a sample one second after the last, so rates equal counts. */
 async function monitored(options = {}) {
   const cluster = await Cluster.open({
+    conflicts: 'siblings',
     threads: 0,
     partitions: 16,
     timeout: 30_000,

@@ -43,8 +43,8 @@ function refusals(home: string): Promise<string> {
     import { Cluster } from 'ringspun'
     const dir = './refused'
     const say = (error) => console.log(error.code + ': ' + error.message)
-    await Cluster.open({ dir, log() {} }).catch(say)
-    const cluster = await Cluster.open({ dir, durability: 'memory' })
+    await Cluster.open({ conflicts: 'siblings', dir, log() {} }).catch(say)
+    const cluster = await Cluster.open({ conflicts: 'siblings', dir, durability: 'memory' })
     try {
       cluster.bucket('stock', { durability: 'disk' })
     } catch (error) {
@@ -76,7 +76,7 @@ test.runIf(isLinux && hasSqlite)(
       const program = `
       import { Cluster } from 'ringspun'
       const log = (level, text) => level === 'warn' && console.log(text)
-      await Cluster.open({ dir: './data', nodes: 3, partitions: 8, log, ${options} }).then(
+      await Cluster.open({ conflicts: 'siblings', dir: './data', nodes: 3, partitions: 8, log, ${options} }).then(
         async (cluster) => { console.log(cluster.options.store, ${use}); await cluster.close() },
         (error) => console.log(error.code, error.message))`
       return run(home, ...flags, '--input-type=module', '-e', program)
@@ -152,7 +152,7 @@ test.runIf(isLinux)(
     const log = (level, text) => level === 'warn' && process.stdout.write(text + '\\n')
     // Without RocksDB, a store that is not named causes a warning of its own.
     const store = ${hasSqlite} ? 'sqlite' : undefined
-    const open = (memory) => Cluster.open({ dir: './data', nodes: 1, store, durability: 'memory', shared: { lingerMs: 0, memory }, log })
+    const open = (memory) => Cluster.open({ conflicts: 'siblings', dir: './data', nodes: 1, store, durability: 'memory', shared: { lingerMs: 0, memory }, log })
     for (const cluster of [await open(), await open(), await open('socket')]) await cluster.close()`
     const warnings = (await run(home, '--input-type=module', '-e', program)).split('\n')
     expect(warnings).toEqual([expect.stringMatching(/cannot use shared memory.*linux_\w+\/koffi\.node/)])
@@ -168,7 +168,7 @@ test.runIf(isLinux)("the holder process gets the preload of Yarn's Plug'n'Play, 
   writeFileSync(join(home, 'agent.cjs'), `if (process.argv[1]?.endsWith('holder.cjs')) process.exit(1)`)
   const program = `
     const { Cluster } = require('./dist/ringspun.cjs')
-    Cluster.open({ dir: './data', nodes: 1, durability: 'memory', shared: { lingerMs: 0 } }).then(async (cluster) => {
+    Cluster.open({ conflicts: 'siblings', dir: './data', nodes: 1, durability: 'memory', shared: { lingerMs: 0 } }).then(async (cluster) => {
       process.stdout.write(await cluster.cache('c').getOrSet('k', () => 'loaded'))
       await cluster.close()
     })`

@@ -19,7 +19,13 @@ const shape = { nodes: 1, threads: 0, partitions: 8, memory: 16 << 20, timeout: 
 
 async function open(memory?: 'socket') {
   const dir = sharedDirectory()
-  const cluster = await Cluster.open({ ...shape, dir, shared: { lingerMs: 0, memory }, log: () => {} })
+  const cluster = await Cluster.open({
+    conflicts: 'siblings',
+    ...shape,
+    dir,
+    shared: { lingerMs: 0, memory },
+    log: () => {},
+  })
   onTestFinished(() => cluster.close())
   const [bucket, cache] = [cluster.bucket('rows'), cluster.cache('pages', { ttl: 600_000 })]
   await Promise.all([bucket.put('key', 'row'), cache.set('key', 'page', { tags: ['tag'] })])

@@ -20,7 +20,7 @@ test.runIf(process.platform === 'linux').each([
   ['stop before a successor changes the ring', { changesRing: true }],
 ])('reads of the old memory %s', async (_, row) => {
   const dir = sharedDirectory()
-  const reader = await Cluster.open({ ...shape, dir, shared: { lingerMs: 0 } })
+  const reader = await Cluster.open({ conflicts: 'siblings', ...shape, dir, shared: { lingerMs: 0 } })
   onTestFinished(() => reader.close())
   const bucket = reader.bucket('rows')
   await bucket.put('key', 'row', { w: 3, dw: 3 })

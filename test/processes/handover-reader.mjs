@@ -8,7 +8,7 @@ import { parentPort, workerData } from 'node:worker_threads'
 
 const { entry, options, floors, issued, control, isBlocking } = workerData
 const { Cluster } = await import(entry)
-const cluster = await Cluster.open({ ...options, log: () => {} })
+const cluster = await Cluster.open({ conflicts: 'siblings', ...options, log: () => {} })
 const [bucket, cache] = [cluster.bucket('rows'), cluster.cache('pages', { ttl: 600_000 })]
 const keys = floors.length / 2
 const faults = new Set()

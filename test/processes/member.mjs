@@ -42,7 +42,11 @@ const orders = {
   },
   async open({ options, from }) {
     if (from !== undefined) process.chdir(from)
-    cluster = await Cluster.open({ ...options, log: (level, text) => log.push(`${level} ${text}`) })
+    cluster = await Cluster.open({
+      conflicts: 'siblings',
+      ...options,
+      log: (level, text) => log.push(`${level} ${text}`),
+    })
   },
   async setAccounts({ from, to, value }) {
     const accounts = cluster.bucket('accounts', { exact: true })

@@ -169,7 +169,11 @@ const modes = {
   async served() {
     const { server, port } = (await untilStored('open', serve)).result
     process.once('exit', () => server.kill('SIGKILL'))
-    const cluster = await Cluster.open({ ...shared, shared: { lingerMs: 0, memory: 'socket' } })
+    const cluster = await Cluster.open({
+      conflicts: 'siblings',
+      ...shared,
+      shared: { lingerMs: 0, memory: 'socket' },
+    })
     await runOperations(cluster)
     await selectDatabase(port)
     await cluster.close()

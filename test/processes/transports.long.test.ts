@@ -36,7 +36,7 @@ describe.each([undefined, 'socket'] as const)('a shared cluster (memory: %s)', (
   const changeFiles = () => readdirSync(join(dir, 'processes')).filter((name) => name.startsWith('changes-'))
 
   beforeAll(async () => {
-    cluster = await Cluster.open({ ...given, log: () => {} })
+    cluster = await Cluster.open({ conflicts: 'siblings', ...given, log: () => {} })
     pool = await startWorker(given)
   }, 120_000)
 

@@ -6,7 +6,7 @@ let cluster
 
 const calls = {
   open: async (options) => {
-    cluster = await Cluster.open({ ...options, log: () => {} })
+    cluster = await Cluster.open({ conflicts: 'siblings', ...options, log: () => {} })
   },
   close: () => cluster.close(),
   get: async (name) => (await cluster.bucket(name).get('k')).value,

@@ -13,7 +13,7 @@ test.each([
   { commits: false, expected: { changed: 'old', deleted: 'old' } },
 ])('only committed values are served (committed: $commits)', async ({ commits, expected }) => {
   const dir = temporary()
-  const cluster = await Cluster.open({ dir, nodes: 3, partitions: 16, log: () => {} })
+  const cluster = await Cluster.open({ conflicts: 'siblings', dir, nodes: 3, partitions: 16, log: () => {} })
   await cluster.setBucket('default', { exact: true })
   for (const key of ['changed', 'deleted']) await cluster.bucket('default').put(key, Buffer.from('old'))
   const changes = { changed: Buffer.from('new'), created: Buffer.from('new'), deleted: undefined }

@@ -10,7 +10,17 @@ test.each(['2', '1'])(
   "GET sees the effect of the connection's previous command, with r = w = %s",
   async (quorum) => {
     const sizes = ['--nodes', '3', '--partitions', '16', '--memory', '32']
-    const serving = await serve('--dir', temporary(), ...sizes, '--r', quorum, '--w', quorum)
+    const serving = await serve(
+      '--dir',
+      temporary(),
+      ...sizes,
+      '--conflicts',
+      'last-write-wins',
+      '--r',
+      quorum,
+      '--w',
+      quorum,
+    )
     const connection = await Connection.open(serving.port)
     const say = (line: string) => connection.say(...line.split(' '))
     const steps: readonly (readonly [line: string, value: unknown])[] = [

@@ -6,7 +6,13 @@ import { say, sleep } from '../tools.mjs'
 import { buckets, changesOf, clusterOptions, stateAfter } from './history.mjs'
 
 const { steps, crashes, overflows, ...given } = JSON.parse(process.argv[2])
-const cluster = await Cluster.open({ ...given, ...clusterOptions, threads: 0, log: () => {} })
+const cluster = await Cluster.open({
+  conflicts: 'siblings',
+  ...given,
+  ...clusterOptions,
+  threads: 0,
+  log: () => {},
+})
 const patient = { timeout: 60_000 }
 
 async function apply({ bucket: name, key, value }) {

@@ -89,7 +89,7 @@ for await (const line of createInterface({ input: process.stdin })) {
   const { lastStep, crash, ...given } = JSON.parse(line)
   plannedCrash = crash
   lines.length = 0
-  const opening = Cluster.open({ ...given, ...clusterOptions, log })
+  const opening = Cluster.open({ conflicts: 'siblings', ...given, ...clusterOptions, log })
   const report = await opening.then((cluster) => observe(cluster, stateAfter(lastStep)), refusal)
   clearTimeout(timer)
   say(JSON.stringify(report))

@@ -175,7 +175,8 @@ const fastifyOptions = [
 export async function rows() {
   const cluster = await Cluster.open({ nodes: 3, conflicts: 'last-write-wins', log: () => {} })
   let buckets = 0
-  const bucket = () => cluster.bucket(`limits-${++buckets}`, { durability: 'memory' })
+  const bucket = () =>
+    cluster.bucket(`limits-${++buckets}`, { conflicts: 'last-write-wins', durability: 'memory' })
   const table = []
   for (const [option, see, documented] of expressOptions) {
     const own = await see(() => new MemoryStore())

@@ -19,6 +19,7 @@ async function startHost(nats: TestNats, host: string, options: ConnectionOption
   const losses: string[] = []
   const log = (_: string, text: string) => void (text.includes('may not reach') && losses.push(text))
   const cluster = await Cluster.open({
+    conflicts: 'siblings',
     dir: directory(),
     nodes: 1,
     threads: 0,

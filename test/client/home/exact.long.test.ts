@@ -19,6 +19,7 @@ async function open(home: SimulatedHome, host: string, dir = directory()) {
   const link: Home = home.connect(host)
   const logs: string[] = []
   const cluster = await Cluster.open({
+    conflicts: 'siblings',
     ...{ dir, nodes: 1, threads: 0, partitions: 4, timeout: 60_000 },
     home: { host, home: link, closeTimeoutMs: 100 },
     log: (_level, text) => void logs.push(text),

@@ -6,7 +6,7 @@ import { limits } from '../../../dist/base/limits.js'
 import { checkClusterOptions } from '../../../dist/client/arguments/options.js'
 import { Buckets } from '../../../dist/client/catalog/buckets.js'
 
-const settings = checkClusterOptions({ dir: './data', home: './home.mjs' })
+const settings = checkClusterOptions({ dir: './data', conflicts: 'siblings', home: './home.mjs' })
 
 test("the path of a home's module is made absolute, for processes with a different working directory", () => {
   expect(settings.home?.module).toBe(resolve('home.mjs'))

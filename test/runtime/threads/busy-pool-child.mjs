@@ -11,7 +11,7 @@ const { options, place, forMs } = JSON.parse(process.argv[2])
 const patient = { timeout: 20_000 }
 const pipe = join(place, 'pipe')
 execFileSync('mkfifo', [pipe])
-const cluster = await Cluster.open({ ...options, dir: join(place, 'data'), log() {} })
+const cluster = await Cluster.open({ conflicts: 'siblings', ...options, dir: join(place, 'data'), log() {} })
 const bucket = cluster.bucket('b', { conflicts: 'last-write-wins', dw: 3, w: 3 })
 await bucket.put('first', 0, patient)
 

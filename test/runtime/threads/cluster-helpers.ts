@@ -10,7 +10,9 @@ import { Cluster, type ClusterOptions, RingspunError } from '../../../dist/index
 import type { LocalCluster } from '../../../dist/owner/cluster/cluster.js'
 import { placement } from '../../support/placement.js'
 
+/** Buckets have siblings, and thus accept any quorums. For the default mode, pass `conflicts: undefined`. */
 export const quick: ClusterOptions = {
+  conflicts: 'siblings',
   nodes: 3,
   partitions: 16,
   memory: 32 * 1024 * 1024,

@@ -112,7 +112,7 @@ test('asking for more than three nodes on disk causes a warning about the defaul
 
 test('a cache without threads loads neither the HTTP client of Node.js nor a thread pool', async () => {
   const loaded = await run(`import(${entry}).then(async ({ Cluster }) => {
-    const cluster = await Cluster.open({ threads: 0 })
+    const cluster = await Cluster.open({ conflicts: 'siblings', threads: 0 })
     await cluster.cache('c', { ttl: 1_000 }).getOrSet('key', () => 1)
     await cluster.close()
     console.log([...process.moduleLoadList, ...Object.keys(require.cache)].join())

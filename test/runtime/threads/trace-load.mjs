@@ -10,6 +10,7 @@ const { Cluster } = await import(entry)
 
 /** The application reads through the nodes, because shared-memory reads would change the eviction order. */
 const options = {
+  conflicts: 'siblings',
   dir,
   nodes: 3,
   partitions: 16,

@@ -7,7 +7,7 @@ const [, , what, dir] = process.argv
 const say = (seen) => process.stdout.write(`${JSON.stringify(seen)}\n`)
 
 async function useOnce() {
-  const cluster = await Cluster.open({ nodes: 1, memory: 128 * 1024 * 1024 })
+  const cluster = await Cluster.open({ conflicts: 'siblings', nodes: 1, memory: 128 * 1024 * 1024 })
   await cluster.bucket('b').put('a', 1)
   await cluster.close()
 }
@@ -15,14 +15,14 @@ async function useOnce() {
 const stories = {
   /** The preloaded module prints a line in each thread that loads it. */
   async preloaded() {
-    const cluster = await Cluster.open({ dir, nodes: 3, memory: 16 * 1024 * 1024 })
+    const cluster = await Cluster.open({ conflicts: 'siblings', dir, nodes: 3, memory: 16 * 1024 * 1024 })
     await cluster.bucket('b').put('a', 1)
     say({ value: (await cluster.bucket('b').get('a')).value })
     await cluster.close()
   },
   /** Each node death writes a line to the log, which no process reads. */
   async unread() {
-    const cluster = await Cluster.open({ nodes: 3, memory: 16 * 1024 * 1024 })
+    const cluster = await Cluster.open({ conflicts: 'siblings', nodes: 3, memory: 16 * 1024 * 1024 })
     process.stdin.resume()
     say('open')
     await new Promise((resolve) => process.stdin.once('end', resolve))

@@ -3,7 +3,14 @@
 import { Cluster } from '../../../dist/ringspun.js'
 
 const [dir, round] = process.argv.slice(2)
-const cluster = await Cluster.open({ dir, nodes: 3, partitions: 16, memory: 32 * 1024 * 1024, log: () => {} })
+const cluster = await Cluster.open({
+  conflicts: 'siblings',
+  dir,
+  nodes: 3,
+  partitions: 16,
+  memory: 32 * 1024 * 1024,
+  log: () => {},
+})
 const bucket = cluster.bucket('carts')
 for (let turn = 1; ; turn++) {
   const value = `${round}.${turn}`

@@ -3,7 +3,7 @@
 import { Cluster } from '../../../dist/ringspun.js'
 
 const { options, keys, end } = JSON.parse(process.argv[2])
-const cluster = await Cluster.open({ ...options, log: () => {} })
+const cluster = await Cluster.open({ conflicts: 'siblings', ...options, log: () => {} })
 await Promise.all(
   keys.map((key) => cluster.bucket('things').put(key, `first of ${key}`, { timeout: 60_000 })),
 )

@@ -9,7 +9,7 @@ const patient = { timeout: 50_000 }
 
 /** Each round adds 20 keys to each bucket, and replaces or deletes some earlier ones. Returns the cluster. */
 export async function writeRound(options, round) {
-  const cluster = await Cluster.open({ ...options, log() {} })
+  const cluster = await Cluster.open({ conflicts: 'siblings', ...options, log() {} })
   for (const name of bucketNames) {
     const bucket = cluster.bucket(name, { w: options.nodes, dw: options.nodes, ...properties[name] })
     const change = async (_, at) => {

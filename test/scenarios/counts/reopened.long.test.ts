@@ -13,7 +13,7 @@ test('key counts survive reopening, and a memory-only bucket restarts at zero', 
 }, async () => {
   const dir = mkdtempSync(join(tmpdir(), 'ringspun-counts-'))
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }))
-  const open = () => Cluster.open({ dir, nodes: 3 })
+  const open = () => Cluster.open({ conflicts: 'siblings', dir, nodes: 3 })
   const counts = (cluster: Cluster) => Promise.all(names.map((name) => cluster.bucket(name).count()))
   let cluster = await open()
   const keys = Array.from({ length: 500 }, (_, i) => `key-${i}`)

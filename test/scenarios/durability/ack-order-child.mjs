@@ -6,6 +6,7 @@ import { Cluster } from '../../../dist/ringspun.js'
 
 const [dir, dw, durability, count] = process.argv.slice(2)
 const cluster = await Cluster.open({
+  conflicts: 'siblings',
   dir,
   nodes: 3,
   n: 3,

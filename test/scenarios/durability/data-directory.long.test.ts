@@ -140,7 +140,7 @@ describe('a reopened cluster', () => {
     const first = await Cluster.open({ ...quick, dir, nodes: 4, partitions: 24, hash: 'md5' })
     await first.bucket('kept').put('k', 'v')
     await first.close()
-    const cluster = await Cluster.open({ dir, log: () => {} })
+    const cluster = await Cluster.open({ conflicts: 'siblings', dir, log: () => {} })
     expect(cluster.options).toMatchObject({ nodes: 4, partitions: 24, hash: 'md5' })
     expect((await cluster.bucket('kept').get('k')).value).toBe('v')
     await cluster.close()

@@ -25,7 +25,12 @@ describe.each(kinds)('a cluster %s', (_name, { stored, routing }) => {
   beforeAll(async () => {
     dir = mkdtempSync(join(tmpdir(), 'ringspun-test-'))
     const options = { ...quick, ...(stored ? { dir } : {}), routing: routing ?? 'client' }
-    cluster = await Cluster.open({ ...options, memory: 256 * 1024 * 1024, valueBytesMax: 16_777_216 })
+    cluster = await Cluster.open({
+      conflicts: 'siblings',
+      ...options,
+      memory: 256 * 1024 * 1024,
+      valueBytesMax: 16_777_216,
+    })
   })
   afterAll(async () => {
     await cluster.close()

@@ -15,7 +15,7 @@ test('all replicas are equal after a restore onto five nodes', async () => {
   const dir = join(temporary(), 'new')
   const options = { ...quick, nodes: 5, partitions: 8 }
   await restoreTo(dir, golden, options)
-  const cluster = await Cluster.open({ ...options, dir })
+  const cluster = await Cluster.open({ conflicts: 'siblings', ...options, dir })
   onTestFinished(() => cluster.close())
   // A node that was slow receives its writes later, from hints.
   await expect.poll(() => cluster.verify({ deep: true })).toMatchObject({ equal: true })
