@@ -39,7 +39,7 @@ export class Choices {
     return this.oneOf({}, { by: ['group', 'score'] }, { by: ['group', 'id'] })
   }
 
-  /** No kind of bucket is more likely than the one with default options. */
+  /** No kind of bucket is more likely than the one that takes the cluster's defaults. */
   bucketOptions() {
     const latest = { conflicts: 'last-write-wins', indexes: this.indexes() }
     const exact = { ...latest, exact: true, durability: 'disk', n: 3, r: 2, w: 2 }

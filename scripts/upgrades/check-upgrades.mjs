@@ -8,7 +8,7 @@
 //     patch, layout   a new version number; also another memory layout and message encoding
 //     commit          from the build of each --commit, by default the oldest compatible one
 //     socket          shared: { memory: 'socket' }
-//     cores           the default number of nodes on a machine with 8 cores, instead of 3 nodes
+//     cores           8 nodes on a machine with 8 cores, instead of 3 nodes
 //     kill, absent    the holder is killed between the install and the reload, or while the package is absent
 
 import { execFile } from 'node:child_process'
@@ -49,7 +49,7 @@ const pm2 = (...args) => run(join(home, 'tools/node_modules/.bin/pm2'), args)
 async function startShop(app, modifiers) {
   const settings = {
     memory: modifiers.includes('socket') ? 'socket' : undefined,
-    nodes: modifiers.includes('cores') ? undefined : 3,
+    nodes: modifiers.includes('cores') ? cores : 3,
     timeout: given.timeout && Number(given.timeout),
   }
   cpSync(new URL('shop.mjs', import.meta.url), join(app, 'shop.mjs'))

@@ -78,6 +78,9 @@ export function currentReplicaCount(
   return changed?.isJoint === false ? changed.n : Math.max(stored, bucketN)
 }
 
-function withMessage<M extends Message>({ to, from, request, deadline }: Envelope, message: M): Envelope<M> {
+export function withMessage<M extends Message>(
+  { to, from, request, deadline }: Envelope,
+  message: M,
+): Envelope<M> {
   return new PlainEnvelope(to, from, request, deadline, message) as Envelope<M>
 }

@@ -37,6 +37,8 @@ export interface BucketRules {
   /** The limit for all siblings of a key together. */
   readonly objectBytesMax: number
   readonly conflicts: Conflicts
+  /** True for a new bucket whose mode nobody has named. Nobody has then chosen to drop siblings either. */
+  readonly isExactByDefault?: boolean
   /** False for a bucket with a home, which cannot hold counters, maps and sets. */
   readonly allowsDataTypes: boolean
   /** An exact bucket with a home accepts counters, but no other data type. */
@@ -115,12 +117,17 @@ function refuseSiblings(): never {
 /** Upper bounds for the clock of a stored object, and for the header of each sibling. */
 const [clockBytes, siblingHeaderBytes] = [2048, 64]
 
-function checkSiblings(versions: readonly ImportVersion[], { conflicts, objectBytesMax }: BucketRules): void {
+function checkSiblings(versions: readonly ImportVersion[], rules: BucketRules): void {
+  const { conflicts, objectBytesMax } = rules
   let bytes = clockBytes
   for (const version of versions) {
     if (!('encoded' in version)) refuse('a counter, map or set cannot have siblings')
     bytes += siblingHeaderBytes + version.encoded.bytes.length
   }
+  if (rules.isExactByDefault && versions.length > 1)
+    refuse(
+      "the key has siblings, but a new bucket is exact: to keep them, pass --conflicts siblings or create the bucket with conflicts: 'siblings'; to keep the newest, pass --exact",
+    )
   if (conflicts === 'last-write-wins') return
   if (versions.length > limits.siblingsMax)
     refuse(`the key has ${versions.length} siblings, and the limit is ${limits.siblingsMax}`)

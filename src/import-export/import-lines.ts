@@ -56,6 +56,7 @@ export function rulesOf(cluster: ImportTarget, name: string): BucketRules {
     valueBytesMax: hasHome ? valueBytesMaxOf(open(cluster, name, 'auto').types.core, name) : valueBytesMax,
     objectBytesMax: objectBytesMaxOf(memory),
     conflicts,
+    ...(exact && !cluster.hasBucket(name) && { isExactByDefault: true }),
     allowsDataTypes: !hasHome,
     ...(hasHome && exact && { allowsCounters: true }),
     ...(indexes !== undefined && { indexes }),
@@ -63,8 +64,7 @@ export function rulesOf(cluster: ImportTarget, name: string): BucketRules {
 }
 
 function open(cluster: ImportTarget, name: string, codec: 'auto' | 'bytes'): ClusterBucket<unknown> {
-  const mode = isDatabaseBucket(name) ? ({ conflicts: 'last-write-wins' } as const) : {}
-  return cluster.storedBucket(name, { ...mode, codec }) as ClusterBucket<unknown>
+  return cluster.storedBucket(name, { codec }) as ClusterBucket<unknown>
 }
 
 /** Splits the body of a request into lines, without copying it to the heap. */

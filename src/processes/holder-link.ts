@@ -12,6 +12,7 @@ import { collectSharedMemorySoon } from '../base/system/shared-memory.js'
 import type { Millis } from '../base/units.js'
 import { version } from '../base/version.js'
 import type { ClusterSettings } from '../client/arguments/options.js'
+import { passedDefaults } from '../client/arguments/options.js'
 import type { Attachment } from '../client/attach/attachment.js'
 import type { DashboardOpened } from '../client/attach/handle.js'
 import type { ReopenedCache } from '../client/cache/cache.js'
@@ -110,9 +111,8 @@ export class HolderLink implements HandleOwner {
 
   addHandle(opening: Opening): SharedCluster {
     // The user of a command has not chosen its options.
-    const passed = opening.mayHold ? commonOf(opening.given) : {}
-    const hasDefaultConflicts = opening.mayHold && passed.conflicts === undefined
-    const handle = new SharedCluster(this, this.attachment as Attachment, passed, hasDefaultConflicts)
+    const passed = opening.mayHold ? passedDefaults(opening.given) : undefined
+    const handle = new SharedCluster(this, this.attachment as Attachment, passed)
     this.handles.set(handle, opening)
     this.opening = opening
     this.mark?.publish(this.ownOptions())

@@ -5,12 +5,12 @@
 // 1. A crash or an upgrade drops no option and lowers none, because the process that depends on an option may
 //    merely be restarting.
 // 2. `ringspun stop` applies the passed options, but puts writes at risk only if all processes ask for it.
-// 3. A process that passes a durability gets no weaker one, unless the bucket has its own setting.
+// 3. A process gets no weaker durability than its own, unless the bucket has its own setting.
 
 import { attempt } from '../base/system/attempt.js'
 import type { ClusterOptions } from '../client/api/api.js'
 import { nodesMin } from '../client/arguments/default-sizes.js'
-import { checkClusterOptions, defaultNames } from '../client/arguments/options.js'
+import { checkClusterOptions, defaultNames, effectiveDefaults } from '../client/arguments/options.js'
 import type { Given } from '../client/catalog/given-properties.js'
 import { strengthOf } from '../client/catalog/leftover-options.js'
 
@@ -51,7 +51,10 @@ export function commonOf(
 function resolve(options: CommonOptions, nodes: number | undefined): CommonOptions | undefined {
   const given = { ...options, dir: '.', ...(nodes !== undefined && { nodes }) }
   const settings = attempt(() => checkClusterOptions(given))
-  return settings && commonOf({ ...settings, ...settings.defaults, home: options.home } as ClusterOptions)
+  return (
+    settings &&
+    commonOf({ ...settings, ...effectiveDefaults(settings), home: options.home } as ClusterOptions)
+  )
 }
 
 /** Earlier sets take precedence. A set is left out if it does not fit, such as a large w after a small n. */
@@ -89,6 +92,9 @@ export function optionsAfterExit(
   const known = processes.filter((passed) => passed !== 'unknown')
   const wanted = processes.map((passed) => (passed === 'unknown' ? running : resolve(passed, running.nodes)))
   let next = inherited(running)
+  // A holder of 0.9.0 reports 'siblings' even if no process has chosen that mode.
+  if (running.conflicts === 'siblings' && wanted.every((options) => options?.conflicts === undefined))
+    next = commonOf(next, (name) => name !== 'conflicts')
   for (const name of commonNames) {
     const isKept = fixedNames.includes(name) || wanted.some((options) => options?.[name] === running[name])
     if (isKept && running[name] !== undefined) continue

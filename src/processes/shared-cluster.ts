@@ -20,7 +20,7 @@ import type { CoreParts } from '../client/cluster/core.js'
 import { finishCalls } from '../client/requests/finish-calls.js'
 import { within } from '../runtime/threads/within.js'
 import type { SharedClusterOptions } from './api.js'
-import { type CommonOptions, missingDurability } from './holder-options.js'
+import { missingDurability } from './holder-options.js'
 
 /** How long `close` waits for requests in flight, and for tiers to write what they have buffered. */
 const closeMsMax: Millis = 10_000
@@ -47,10 +47,10 @@ export class SharedCluster extends AttachedCluster {
   constructor(
     private readonly owner: HandleOwner,
     attachment: Attachment,
-    private readonly passed: CommonOptions,
-    hasDefaultConflicts: boolean,
+    /** The program's bucket defaults. A command has none. */
+    private readonly passed: Given | undefined,
   ) {
-    super(attachment, () => owner.optionsForThread(), hasDefaultConflicts)
+    super(attachment, () => owner.optionsForThread(), passed)
     this.leftovers = new LeftoverOptions(() => this.catalog)
     this.use(attachment)
   }
@@ -75,20 +75,25 @@ export class SharedCluster extends AttachedCluster {
   }
 
   protected override useBucket(name: string, properties: Given): void {
-    if (!this.isClosed) super.useBucket(name, this.withDurability(name, properties))
+    if (this.isClosed) return
+    const isNew = this.catalog.givenOf(name) === undefined
+    super.useBucket(name, this.withDurability(name, properties))
+    // A holder of 0.9.0 gives a new bucket that is not exact its own defaults.
+    if (isNew && this.catalog.givenOf(name) !== undefined) this.useBucket(name, {})
   }
 
   protected override async changeBucket(name: string, properties: Given): Promise<BucketProperties> {
     return super.changeBucket(name, this.withDurability(name, checkBucketOptions(properties)))
   }
 
-  /** Gives a bucket its own durability if the holder's default is weaker than this handle's. */
+  /** Gives an existing bucket its own durability if the holder's default is weaker than this handle's. */
   private withDurability(name: string, properties: Given): Given {
-    if (this.passed.durability === undefined || isCacheBucket(name) || isManaged(name, properties))
-      return properties
+    if (this.passed === undefined || isCacheBucket(name) || isManaged(name, properties)) return properties
     this.durableBuckets.add(name)
-    const own = { ...this.catalog.givenOf(name), ...definedOf(properties) }
-    const missing = missingDurability(this.passed, this.options, own)
+    const stored = this.catalog.givenOf(name)
+    if (stored === undefined) return properties
+    const own = { ...stored, ...definedOf(properties) }
+    const missing = missingDurability({ durability: 'disk', ...this.passed }, this.options, own)
     if (missing !== undefined) this.warnOfOwnDurability(name, own, missing)
     return { ...properties, ...missing }
   }
@@ -104,7 +109,7 @@ export class SharedCluster extends AttachedCluster {
         : `call cluster.setBucket('${name}', { ${previous} })`
     this.attachment.settings.log(
       'warn',
-      `bucket ${name} gets durability 'disk' as its own, stored setting, because this process passed durability '${this.passed.durability}' and the holder process has '${durability}'. To undo this, ${undo}. To avoid it, pass the same options in all programs`,
+      `bucket ${name} gets durability 'disk' as its own, stored setting, because this process has durability '${this.passed?.durability ?? 'disk'}' and the holder process has '${durability}'. To undo this, ${undo}. To avoid it, pass the same options in all programs`,
     )
   }
 

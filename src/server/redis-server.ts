@@ -144,12 +144,12 @@ export function takeConnections(
 
 export async function startRedisServer(options: RedisServerOptions): Promise<RedisServer> {
   const { tls } = options
+  // This refuses to start if the cluster's defaults do not suit a new database.
+  openNamed(options.cluster, 'default', {})
   const server = createPort(tls)
   const { host, port } = await listen(server, options.host ?? '127.0.0.1', options.port ?? 6379)
   const connections = takeConnections(options, { host, port })
   const { state } = connections
-  // Create the default bucket, so that its properties exist before the first request.
-  openNamed(options.cluster, 'default', {})
   const servers: Server[] = []
   const isOwnUser = options.isPortPrivate ? ownUserCheck(port, (text) => state.log('warn', text)) : undefined
   const serve = (listening: Server) => {

@@ -98,6 +98,7 @@ test('every default in the API reference, other than 0, is the value in the code
     'CacheOptions.jitter': cache.jitter,
     'CacheOptions.timeout': cache.timeout,
     'CacheOptions.retryAfter': cache.retryAfter,
+    'ClusterOptions.nodes': cluster.nodes,
     'ClusterOptions.partitions': partitionsDefault,
     'ClusterOptions.memory': memory,
     'ClusterOptions.valueBytesMax': cluster.valueBytesMax,
@@ -130,7 +131,6 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
   'docs/guides/adapters.md': [['more than # levels deep', prefixDepthMax]],
   'README.md': [
     ['exits # after its last client', linger],
-    ['n = #, r = # and w = #', n, r, w],
     ['Keys can be up to #, values up to #', limits.keyBytesMax, cluster.valueBytesMax],
     ['(configurable to #), and a cluster can have # nodes', limits.valueBytesMaxCeiling, limits.nodesMax],
     ['each node holds up to #', memory],
@@ -165,7 +165,7 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
     ['of each key | #', n],
     ['to a read | #', r],
     ['store a write | #', w],
-    ['durably | #', dw],
+    ['otherwise # |', dw],
   ],
   'docs/guides/buckets.md': [
     ['up to # keys', limits.batchKeysMax],
@@ -246,7 +246,7 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
   'docs/reference/options.md': [
     ['number of nodes, from 1 to #', limits.nodesMax],
     ['the nodes run, from 0 to #', limits.nodesMax],
-    ['per thread), from # to #', nodesDefault(1, 1, 2 ** 40), nodesDefault(1, 999, 2 ** 40)],
+    ['one per thread, up to #', nodesDefault(1, 999, 2 ** 40)],
     ['in the ring, from 1 to #', limits.partitionsMax],
     ['a value in bytes: at most #', limits.valueBytesMaxCeiling],
     ['caches and buckets, in bytes, up to #', limits.decodedBytesCeiling],
@@ -295,7 +295,7 @@ test('the default sizes in a container are those that the code derives', () => {
   const rows = figuresIn('docs/reference/limits.md', '| # | # | # |')
   expect(rows).not.toEqual([])
   for (const [bytes, nodes = 0, perNode] of rows)
-    expect([nodesDefault(undefined, 16, bytes), memoryDefault(nodes, undefined, bytes)]).toEqual([
+    expect([nodesDefault(undefined, undefined, bytes), memoryDefault(nodes, undefined, bytes)]).toEqual([
       nodes,
       perNode,
     ])

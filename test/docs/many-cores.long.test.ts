@@ -49,12 +49,12 @@ test.each([
   expect(withoutSlowWarnings(log.replace(/^\S+ warn /gm, 'ringspun warn: '))).toBe('')
 })
 
-test('the default on that machine is still one node per core', async () => {
+test('the default on that machine is three nodes, or one per thread', async () => {
   const { nodesDefault } = await import(join(command, '../../client/arguments/default-sizes.js'))
-  expect(nodesDefault(undefined, undefined, 2 ** 34)).toBe(16)
+  expect([undefined, 16].map((threads) => nodesDefault(undefined, threads, 2 ** 34))).toEqual([3, 16])
 })
 
-test('every cluster of the README, the tutorial and the examples has three nodes', () => {
+test('every cluster of the README, the tutorial and the examples has the default size', () => {
   const examples = readdirSync(join(root, 'examples'), { recursive: true }).filter((name) =>
     name.endsWith('.mjs'),
   )
@@ -66,7 +66,5 @@ test('every cluster of the README, the tutorial and the examples has three nodes
   const servers = textOf('README.md').match(/^ +npx ringspun serve.*/gm) ?? []
   expect(calls.length).toBeGreaterThan(10)
   expect(checkClusterOptions({ threads: 0 }).nodes).toBe(3)
-  expect([...calls, ...servers].filter((call) => !/(nodes|threads):? 3\b|threads: 0\b/.test(call))).toEqual(
-    [],
-  )
+  expect([...calls, ...servers].filter((call) => /(nodes|threads):? [1-9]/.test(call))).toEqual([])
 })

@@ -48,8 +48,8 @@ async function shop() {
   return { project, application }
 }
 
-/** An imported bucket has the application's default, so it keeps both of two concurrent writes. */
-async function expectSiblings(project) {
+/** An imported bucket has the application's default, so it keeps both of two concurrent updates. */
+async function expectBothItems(project) {
   expect(await project.run('node shop.mjs tea jam')).toBe('bread jam tea\n')
 }
 
@@ -69,14 +69,14 @@ test('the commands work while the application has the directory open', async () 
   await top.stop()
   await runAll(project, [...onAnyDirectory, ...onOpenDirectory], ' --dir ./data')
   expect(await application.stop()).toBe(0)
-  await expectSiblings(project)
+  await expectBothItems(project)
 })
 
 test('on a closed directory, each command works or says that it needs a running cluster', async () => {
   const { project, application } = await shop()
   expect(await application.stop()).toBe(0)
   await runAll(project, onAnyDirectory, ' --dir ./data')
-  await expectSiblings(project)
+  await expectBothItems(project)
   await runAll(project, onClosedDirectory, ' --dir ./data')
   for (const [command] of [...onOpenDirectory, ['top']])
     await project.run(`ringspun ${command} --dir ./data`, {

@@ -50,7 +50,12 @@ export class Project {
 
   write(name, text) {
     mkdirSync(dirname(join(this.dir, name)), { recursive: true })
-    writeFileSync(join(this.dir, name), usesEveryCore ? text.replaceAll(', threads: 3', '') : text)
+    writeFileSync(
+      join(this.dir, name),
+      usesEveryCore
+        ? text.replaceAll('Cluster.open({ dir', `Cluster.open({ threads: ${process.env.RINGSPUN_CORES}, dir`)
+        : text,
+    )
   }
 
   /** Starts a command line in a process group of its own. `stderr` matches the lines that it may log. */

@@ -29,7 +29,7 @@ test("the README's program runs on a new, an open and a closed directory", async
   }
 })
 
-test("the holder of the README's program runs three nodes, or one per core without `threads`", async () => {
+test("the holder of the README's program runs three nodes, or one per thread with `threads`", async () => {
   const project = new Project({ 'first.mjs': first }, privateCopy)
   await project.run('node first.mjs')
   const { nodes } = JSON.parse(await project.run('ringspun status --json --dir ./data'))

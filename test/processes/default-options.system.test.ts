@@ -102,11 +102,11 @@ test.skipIf(process.platform === 'win32')(
   },
 )
 
-test('a command that reads records no options, and an import assumes no last-write-wins', async () => {
+test('a command that reads records no options, and an import creates an exact bucket', async () => {
   const dir = await closedDirectory()
   rmSync(join(dir, 'options.json'))
   expect(run(dir, 'get', 'users', '--', '-h').stdout).toBe("'stored'\nExpires: never\n")
-  expect(run(dir, 'import', '--bucket', 'carts').stdout).toMatch(/conflicts 'siblings'.*mode is unknown/s)
+  expect(run(dir, 'import', '--bucket', 'carts').stdout).toMatch(/Used an exact bucket/)
   expect(existsSync(join(dir, 'options.json'))).toBe(false)
 })
 
@@ -121,8 +121,8 @@ test('an application that starts during an import keeps its own conflict mode', 
   onTestFinished(() => cluster.close())
   command.stdin.end()
   expect(await once(command, 'exit')).toEqual([0, null])
-  expect(cluster.bucket('carts').properties.conflicts).toBe('siblings')
-  await expect.poll(() => cluster.bucket('prices').properties.conflicts, patient).toBe('last-write-wins')
+  expect(cluster.bucket('carts').properties.exact).toBe(true)
+  await expect.poll(() => cluster.bucket('prices').properties.exact, patient).toBeUndefined()
   expect(run(dir, 'buckets')).toMatchObject({ status: 0, stderr: '' })
 })
 

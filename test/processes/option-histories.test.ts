@@ -3,7 +3,7 @@
 // histories of any length.
 
 import { expect, test } from 'vitest'
-import { checkClusterOptions } from '../../dist/client/arguments/options.js'
+import { checkClusterOptions, effectiveDefaults } from '../../dist/client/arguments/options.js'
 import { resolveProperties } from '../../dist/client/catalog/given-properties.js'
 import {
   commonOf,
@@ -32,7 +32,7 @@ const settingsOf = (options) => checkClusterOptions({ ...options, dir: 'data', n
 /** Throws if a holder would refuse the options. */
 function holderWith(options) {
   const settings = settingsOf(options)
-  return { ...commonOf({ ...settings, ...settings.defaults, home: options.home }), nodes: 3 }
+  return { ...commonOf({ ...settings, ...effectiveDefaults(settings), home: options.home }), nodes: 3 }
 }
 
 const changes = (a, b) => Object.keys({ ...a, ...b }).filter((name) => a[name] !== b[name])

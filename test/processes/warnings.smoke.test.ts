@@ -17,7 +17,7 @@ async function open(given: SharedClusterOptions) {
   return { cluster, linesWith: (part: string) => lines.filter((line) => line.includes(part)) }
 }
 
-test('a process is warned of an index that another has redefined, and of siblings that it did not choose', async () => {
+test('a process is warned of an index that another has redefined', async () => {
   const dir = sharedDirectory()
   const old = await open({ dir, shared, conflicts: 'siblings' })
   // Other sharing options give this handle its own attachment, like another process.
@@ -31,10 +31,6 @@ test('a process is warned of an index that another has redefined, and of sibling
   expect(linesWith('byRank')).toEqual([])
   for (let times = 0; times < 2; times++) expect(await cluster.bucket('orders').count(late)).toBe(1)
   expect(linesWith('byRank')).toEqual([expect.stringMatching(/on \["total"], but .* on \["day"]/)])
-
-  for (const each of [old.cluster, old.cluster, cluster]) await each.bucket('notes').put('key', 'value')
-  expect(old.linesWith('added a sibling')).toEqual([])
-  expect(linesWith('added a sibling')).toHaveLength(1)
 })
 
 test('with http: 0, the log of each process and the status give the address of the dashboard', async () => {

@@ -1,14 +1,17 @@
-// Runs the tests of a feature in both conflict modes. vitest.config.ts runs each smoke or system test file
+// Runs the tests of a feature in all three modes. vitest.config.ts runs each smoke or system test file
 // that imports this module once for every row of `conflictModes`.
 
 import type { Bucket, PutOptions, WriteResult } from '../../dist/index.js'
 
 /** The first row is the mode of a bucket with default options. */
-export const conflictModes = ['siblings', 'last-write-wins'] as const
+export const conflictModes = ['exact', 'siblings', 'last-write-wins'] as const
 
 /** The mode of this run of the test file. */
-export const conflicts =
-  conflictModes.find((mode) => mode === process.env['RINGSPUN_CONFLICTS']) ?? conflictModes[0]
+export const mode =
+  conflictModes.find((each) => each === process.env['RINGSPUN_CONFLICTS']) ?? conflictModes[0]
+
+/** The option that chooses this mode. */
+export const conflicts = mode === 'exact' ? undefined : mode
 
 /** Replaces a key's value as an application would in the bucket's mode. */
 export async function overwrite<T>(

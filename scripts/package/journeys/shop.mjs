@@ -1,5 +1,5 @@
 // An application with default options. Without arguments, it runs until Ctrl+C. With arguments, it adds each
-// of them to the same version of a cart, as concurrent clients would, and prints the items that were kept.
+// of them to a cart at once, as concurrent clients would, and prints the items that were kept.
 
 import { Cluster } from 'ringspun'
 
@@ -11,8 +11,7 @@ if (items.length === 0) {
   console.log('ready')
 } else {
   const carts = cluster.bucket('carts')
-  const { value, context } = await carts.get('ann')
-  for (const item of items) await carts.put('ann', [...value, item], { context })
-  console.log(...[...new Set((await carts.get('ann')).values.flat())].sort())
+  await Promise.all(items.map((item) => carts.update('ann', (cart) => [...cart, item])))
+  console.log(...(await carts.get('ann')).value.sort())
   await cluster.close()
 }

@@ -108,7 +108,7 @@ function checked<T>(reply: T | undefined): T {
 }
 
 function withExact(rules: BucketRules, isExact: boolean): BucketRules {
-  return isExact ? { ...rules, conflicts: 'last-write-wins' } : rules
+  return isExact ? { ...rules, conflicts: 'last-write-wins', isExactByDefault: false } : rules
 }
 
 function asRingspunError(error: unknown): never {
@@ -221,24 +221,21 @@ async function attachToDirectory(
   return {
     frames: (bucket, skipsCorrupt) => backupOf(cluster, bucket, skipsCorrupt),
     prepareImport: async (bucket, isExact) => {
-      const isNew = isNewBucket(cluster, bucket)
+      const isNew = isNewBucket(cluster, bucket, conflicts)
       const found = {
         ...rulesOf(cluster, bucket),
         ...(isDryRun && valueBytesMax && { valueBytesMax }),
-        ...(isNew && conflicts && { conflicts }),
+        ...(isNew && conflicts && { conflicts, isExactByDefault: false }),
       }
       const rules = withExact(found, isExact)
       if (!isClosed) return { rules, notes: [] }
-      const isAssumed = isNew && !isExact && (conflicts ?? last.application.conflicts) === undefined
-      return {
-        rules,
-        notes: [checkClosedBucket(cluster, bucket, rules), ...(isAssumed ? [unknownMode] : [])],
-      }
+      return { rules, notes: [checkClosedBucket(cluster, bucket, rules)] }
     },
     createExact: async (bucket) => cluster.storedBucket(bucket, { exact: true }),
     async importLines(bucket, lines) {
       // The mode is given to this bucket alone, because an application that starts now shares the holder.
-      if (conflicts !== undefined && isNewBucket(cluster, bucket)) cluster.storedBucket(bucket, { conflicts })
+      if (conflicts !== undefined && isNewBucket(cluster, bucket, conflicts))
+        cluster.storedBucket(bucket, { conflicts })
       return importLines(cluster, bucket, lines)
     },
     async report(command, ...args) {
@@ -292,9 +289,10 @@ function overridesOf(given: Arguments): Overrides {
   }
 }
 
-/** Whether the bucket's mode is still undecided. */
-function isNewBucket(cluster: ImportTarget, bucket: string): boolean {
-  return !cluster.hasBucket(bucket) && bucket !== 'default' && !isDatabaseBucket(bucket)
+/** Whether the bucket's mode is still undecided, and can be `conflicts`. A Redis database has no siblings. */
+function isNewBucket(cluster: ImportTarget, bucket: string, conflicts: Overrides['conflicts']): boolean {
+  const isDatabase = bucket === 'default' || isDatabaseBucket(bucket)
+  return !cluster.hasBucket(bucket) && !(isDatabase && conflicts === 'siblings')
 }
 
 function withValueLimit(options: ClusterOptions, { valueBytesMax }: Overrides): ClusterOptions {
@@ -304,15 +302,13 @@ function withValueLimit(options: ClusterOptions, { valueBytesMax }: Overrides): 
   return { ...others, valueBytesMax, ...(memory >= 16 * valueBytesMax && { memory }) }
 }
 
-const unknownMode =
-  "The application's conflict mode is unknown until it opens the directory with this version, so the new bucket keeps siblings"
-
 /** Refuses a bucket that would lose the import, and describes the settings in use. */
 function checkClosedBucket(cluster: ImportTarget, bucket: string, rules: BucketRules): string {
   if (propertiesIn(cluster, bucket).durability === 'memory') {
     const reason = `bucket ${bucket} is kept in memory only, so a closed directory would lose the import: start the application first`
     throw new RingspunError('option-invalid', reason, { bucket })
   }
-  const settings = `conflicts '${rules.conflicts}' and values of up to ${rules.valueBytesMax} bytes`
+  const mode = rules.isExactByDefault ? 'an exact bucket' : `conflicts '${rules.conflicts}'`
+  const settings = `${mode} and values of up to ${rules.valueBytesMax} bytes`
   return `The directory is closed. Used ${settings}; see --conflicts and --value-max`
 }

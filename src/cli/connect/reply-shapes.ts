@@ -113,6 +113,7 @@ const shapes: Readonly<Record<string, Check>> = {
   'RS.IMPORT': record('written replaced expired reduced', { faults: list(record('at', { reason: string })) }),
   'RS.IMPORT rules': record('valueBytesMax objectBytesMax', {
     conflicts: string,
+    isExactByDefault: optional(boolean),
     allowsDataTypes: boolean,
     allowsCounters: optional(boolean),
     indexes: optional(dictionary(list(string))),

@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs'
 import { mkdtemp, stat, statfs } from 'node:fs/promises'
 import { loadavg, tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
-import { nodesDefault } from '../../client/arguments/default-sizes.js'
+import { nodesMin } from '../../client/arguments/default-sizes.js'
 import type { Targets } from '../../lab/tune/choose.js'
 import { brokenIn, tune as measure } from '../../lab/tune/tune.js'
 import {
@@ -89,7 +89,7 @@ function targetsOf(given: Arguments, nodes: number): Targets {
 
 async function run(args: readonly string[]): Promise<number> {
   const given = readArguments(joinValues(args, ['p99.9', 'stale']), options)
-  const nodes = integerOption(given, 'nodes', 1, 16) ?? nodesDefault(undefined)
+  const nodes = integerOption(given, 'nodes', 1, 16) ?? nodesMin
   const targets = targetsOf(given, nodes)
   const conflicts = choiceOption(given, 'conflicts', ['siblings', 'last-write-wins'])
   const seconds = integerOption(given, 'seconds', 1, 600) ?? secondsDefault

@@ -45,7 +45,7 @@ const options: readonly Option[] = [
     name: 'nodes',
     value: 'K',
     help: 'number of nodes; fixed when DIR is created',
-    default: 'threads or cores, 3 to 16',
+    default: '3, or threads up to 16',
   },
   {
     name: 'threads',
@@ -56,7 +56,12 @@ const options: readonly Option[] = [
   { name: 'n', value: 'N', help: 'replicas of each key, on N different nodes', default: '3' },
   { name: 'r', value: 'R', help: 'replicas that must respond to a read', default: '2' },
   { name: 'w', value: 'W', help: 'replicas that must store a write', default: '2' },
-  { name: 'dw', value: 'DW', help: 'replicas that must store a write durably', default: '1' },
+  {
+    name: 'dw',
+    value: 'DW',
+    help: 'replicas that must store a write durably',
+    default: 'w if exact, else 1',
+  },
   {
     name: 'durability',
     value: 'LEVEL',
@@ -66,8 +71,8 @@ const options: readonly Option[] = [
   {
     name: 'conflicts',
     value: 'MODE',
-    help: 'conflict resolution for new buckets: siblings or last-write-wins',
-    default: 'siblings',
+    help: 'siblings or last-write-wins for new buckets; needed to weaken r, w, dw or durability',
+    default: 'none: exact',
   },
   {
     name: 'partitions',
@@ -129,14 +134,14 @@ Options:
 ${optionLines(options)}
 
 Which failures a write survives depends on n, w, dw and durability (see docs/reference/guarantees.md). Common choices:
-  a safe store    the defaults: 3 replicas, one of them on disk before the write is acknowledged
-  a fast store    --dw 0: writes do not wait for the disk
-  a cache         --durability memory --dw 0: nothing is written to disk
+  a safe store    the defaults: exact databases with 3 replicas, two of them on disk before the write is acknowledged
+  a fast store    --conflicts last-write-wins --dw 0: writes do not wait for the disk
+  a cache         --conflicts last-write-wins --durability memory: nothing is written to disk
 
 Examples:
-  ringspun serve --threads 3
+  ringspun serve
   ringspun serve --dir /var/lib/ringspun --nodes 4 --port 7379
-  ringspun serve --durability memory --dw 0 --memory 1024
+  ringspun serve --conflicts last-write-wins --durability memory --memory 1024
   ringspun serve --host 0.0.0.0 --password-file password --tls-cert cert.pem --tls-key key.pem
 
 Exit codes: 0 after SIGTERM, SIGINT or SIGHUP; 64 invalid options; 69 port in use; 74 disk failure, or DIR is gone;

@@ -63,9 +63,10 @@ export type {
  */
 export interface BucketProperties {
   /**
-   * How concurrent writes to a key are resolved. `'siblings'` keeps all values for you to merge, and
-   * `'last-write-wins'` keeps the latest. A bucket keeps the mode of its first use until you set another.
-   * @defaultValue 'siblings'
+   * Chooses one of Dynamo's modes instead of an exact bucket. `'siblings'` keeps all concurrent values of a
+   * key for you to merge, and `'last-write-wins'` keeps the latest. An exact bucket reports the latter. A
+   * bucket keeps the mode of its first write until you set another.
+   * @defaultValue none, so that a new bucket is exact; 'siblings' with `merge`
    */
   readonly conflicts: Conflicts
   /**
@@ -125,7 +126,7 @@ export interface BucketProperties {
    * cluster without `dir`, it is kept in memory but never evicted. Listings are
    * not linearizable. An existing bucket needs `admin.makeExact`. Afterwards, `exact`, `n`, `w`, `dw`,
    * `conflicts` and `durability` are fixed.
-   * @defaultValue false
+   * @defaultValue true, unless the bucket or its cluster names `conflicts`, or the bucket has `merge`
    */
   readonly exact?: boolean
   /**
@@ -302,9 +303,9 @@ export interface Bucket<T, Index extends string = string> extends DataTypes, Ran
  */
 export interface ClusterOptions extends Partial<Omit<BucketProperties, 'exact' | 'home' | 'indexes'>> {
   /**
-   * How concurrent writes are resolved in newly created buckets. This option does not affect the bucket
-   * named `default`, whose default is `'last-write-wins'`.
-   * @defaultValue 'siblings'
+   * The mode of the new buckets that name none. With either value, new Redis databases, including the bucket
+   * named `default`, use `'last-write-wins'`.
+   * @defaultValue none, so that new buckets are exact
    */
   readonly conflicts?: Conflicts
   /**
@@ -316,7 +317,7 @@ export interface ClusterOptions extends Partial<Omit<BucketProperties, 'exact' |
    * The number of nodes, from 1 to 64. It applies when the directory is created; use `admin.plan` to add or
    * remove nodes later. With a `dir` and more than three nodes in your own process, set
    * `UV_THREADPOOL_SIZE=16` in the environment.
-   * @defaultValue one per core (with `threads`, per thread), from 3 to 16, and fewer if memory is short
+   * @defaultValue 3, or `n` if that is more; with `threads`, one per thread, up to 16 as memory allows
    */
   readonly nodes?: number
   /**
@@ -433,8 +434,12 @@ export type AnyCluster = AttachedCluster &
 /** An open cluster, as returned by `Cluster.open`. */
 export interface Cluster extends AsyncDisposable, Messaging, Locking, Transacting {
   /** The effective options, including defaults. */
-  readonly options: Readonly<Required<Omit<ClusterOptions, 'dir' | 'log' | 'home' | 'store' | 'threads'>>> & {
+  readonly options: Readonly<
+    Required<Omit<ClusterOptions, 'dir' | 'log' | 'home' | 'store' | 'threads' | 'conflicts'>>
+  > & {
     readonly dir: string | undefined
+    /** It is absent if new buckets are exact. */
+    readonly conflicts?: Conflicts
     /** It is absent if each node has its own thread. */
     readonly threads?: number
     /** The storage engine in use. It is absent if the nodes store nothing on disk. */

@@ -1,4 +1,4 @@
-// Derives the default number of nodes and the default memory per node from the cores and memory of the
+// Derives the default number of nodes and the default memory per node from the options and the memory of the
 // machine or container. The defaults never override a given option, or the node count of an existing
 // directory.
 
@@ -18,17 +18,17 @@ const memoryMax = 256 * MiB
 const memoryMin = 32 * MiB
 
 /**
- * One node per core, from 3 to `replicasMax`, and never fewer than `n`. The overhead of the nodes may take
- * half of the memory. More than `replicasMax` nodes cost more in threads than they gain.
+ * Three nodes, or one per thread up to `replicasMax`, and never fewer than `n`. The overhead of the nodes
+ * may take half of the memory. More than `replicasMax` nodes cost more in threads than they gain.
  */
 export function nodesDefault(
   n: unknown,
-  cores: number = availableParallelism(),
+  threads: number = nodesMin,
   bytes: number = availableBytes(),
 ): number {
   const replicaCount = typeof n === 'number' && n <= limits.replicasMax ? Math.floor(n) : 0
   const affordable = Math.floor(bytes / 2 / nodeOverheadBytes)
-  return Math.max(nodesMin, replicaCount, Math.min(cores, limits.replicasMax, affordable))
+  return Math.max(nodesMin, replicaCount, Math.min(threads, limits.replicasMax, affordable))
 }
 
 /**

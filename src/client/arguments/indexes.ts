@@ -52,7 +52,7 @@ export function checkIndexed(
 ): Pick<BucketProperties, 'indexes'> {
   if (conflicts === 'last-write-wins' || Object.keys(indexes).length === 0) return { indexes }
   return refuse(
-    "indexes need one value per key, but the bucket would keep siblings, as buckets do by default: pass conflicts: 'last-write-wins' along with indexes, or remove them with indexes: {}",
+    "indexes need one value per key, but the bucket keeps siblings: make it exact, pass conflicts: 'last-write-wins' along with indexes, or remove them with indexes: {}",
   )
 }
 

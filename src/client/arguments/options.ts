@@ -2,7 +2,7 @@
 // their defaults.
 
 import { resolve } from 'node:path'
-import { RingspunError } from '../../base/errors.js'
+import { RingspunError, withRemedy } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Millis } from '../../base/units.js'
 import type { Ring } from '../../core/ring/ring.js'
@@ -50,7 +50,10 @@ export function checkQuorum(name: keyof typeof bounds, value: unknown, max: numb
 export function checkExactWrite(w: number, dw: number, properties: BucketProperties): number {
   if (w === properties.w && dw === w) return w
   const reason = `a write to an exact bucket must use the bucket's w (${properties.w}) for both w and dw, got w ${w} and dw ${dw}`
-  throw new RingspunError('quorum-invalid', reason, { option: w === properties.w ? 'dw' : 'w' })
+  throw withRemedy(
+    new RingspunError('quorum-invalid', reason, { option: w === properties.w ? 'dw' : 'w' }),
+    "omit w and dw, or use a bucket with conflicts: 'last-write-wins' or 'siblings'",
+  )
 }
 
 /** An exact bucket keeps one value, durable on w replicas, and every read must overlap the last write. */
@@ -152,10 +155,50 @@ const defaultsShape = {
 
 export const defaultNames = Object.keys(defaultsShape) as readonly (keyof typeof defaultsShape)[]
 
-export function defaultsOf(
-  from: BucketProperties | Cluster['options'],
-): Pick<BucketProperties, keyof typeof defaultsShape> {
+type Defaults = Pick<BucketProperties, keyof typeof defaultsShape>
+type EffectiveDefaults = Omit<Defaults, 'conflicts'> & Partial<Pick<Defaults, 'conflicts'>>
+
+export function defaultsOf(from: BucketProperties): Defaults {
   return Object.fromEntries(defaultNames.map((name) => [name, from[name]])) as unknown as BucketProperties
+}
+
+/** Returns the bucket defaults among a program's options. */
+export function passedDefaults(options: Partial<Defaults>): Partial<BucketProperties> {
+  const passed = defaultNames.filter((name) => options[name] !== undefined)
+  return Object.fromEntries(passed.map((name) => [name, options[name]]))
+}
+
+/** Fills in the defaults that a program has omitted, so that n <= nodes, r <= n, w <= n and dw <= w. */
+export function resolveDefaults(
+  passed: Partial<BucketProperties>,
+  nodes: number,
+  { diskless }: Pick<ClusterSettings, 'diskless'>,
+): BucketProperties {
+  const n = passed.n ?? Math.min(3, nodes)
+  const majority = typeof n === 'number' ? Math.min(2, n) : 2
+  const durability = passed.durability ?? (diskless === undefined ? 'disk' : 'memory')
+  const base: BucketProperties = {
+    conflicts: passed.conflicts ?? 'siblings',
+    n,
+    r: passed.r ?? majority,
+    w: passed.w ?? majority,
+    dw: passed.dw ?? (durability === 'memory' ? 0 : 1),
+    durability,
+    clockEntries: passed.clockEntries ?? limits.clockEntriesMax,
+    ttl: passed.ttl ?? 0,
+  }
+  return checkProperties({}, base, nodes, diskless)
+}
+
+/**
+ * Holders and commands are opened with the application's effective options. This omits the quorums that
+ * follow from the others, so that they do not count as the application's choice.
+ */
+export function withoutDerived(settings: ClusterSettings): ClusterSettings {
+  const { r, w, dw, ...others } = settings.passed ?? {}
+  const derived = resolveDefaults(others, settings.nodes, settings)
+  const chosen = Object.entries({ r, w, dw }).filter(([name, value]) => value !== derived[name as 'r'])
+  return { ...settings, passed: passedDefaults({ ...others, ...Object.fromEntries(chosen) }) }
 }
 
 export const bucketShape: Shape<BucketOptions<never>> = {
@@ -220,11 +263,12 @@ export interface ClusterSettings {
   readonly timeout: Millis
   /** True if the application has passed no `timeout`. A holder of an earlier release omits it. */
   readonly isTimeoutElastic?: boolean
-  /** True if the application has passed no `conflicts`. A holder of an earlier release omits it. */
-  readonly hasDefaultConflicts?: boolean
+  /** The bucket defaults that the application has passed. A holder of 0.9.0 omits this. */
+  readonly passed?: Partial<BucketProperties>
   /** Undefined without a home. `module` exports the home's settings, unless they were passed directly. */
   readonly home: { readonly module: string | undefined } | undefined
   readonly log: NonNullable<ClusterOptions['log']>
+  /** The defaults of buckets that are not exact. `conflicts` applies only if it was passed. */
   readonly defaults: BucketProperties
 }
 
@@ -232,21 +276,6 @@ export function checkClusterOptions(options: ClusterOptions): ClusterSettings {
   checkOptions(options, clusterShape, 'Cluster.open')
   const { dir, partitions, hash } = options
   const nodes = options.nodes ?? nodesDefault(options.n, options.threads)
-  // The defaults adapt to the given options, so that n <= nodes, r <= n, w <= n and dw <= w.
-  const n = options.n ?? Math.min(3, nodes)
-  const majority = typeof n === 'number' ? Math.min(2, n) : 2
-  const w = options.w ?? majority
-  const durability = options.durability ?? (dir === undefined ? 'memory' : 'disk')
-  const base: BucketProperties = {
-    conflicts: options.conflicts ?? 'siblings',
-    n,
-    r: options.r ?? majority,
-    w,
-    dw: options.dw ?? (durability === 'memory' ? 0 : 1),
-    durability,
-    clockEntries: options.clockEntries ?? limits.clockEntriesMax,
-    ttl: options.ttl ?? 0,
-  }
   const memory = checkInteger(
     'memory',
     options.memory ?? memoryDefault(nodes, options.valueBytesMax),
@@ -264,6 +293,7 @@ export function checkClusterOptions(options: ClusterOptions): ClusterSettings {
     throw new RingspunError('option-invalid', reason, { option: 'memory', valueBytesMax, memory })
   }
   const diskless = dir === undefined ? withoutDirectory : undefined
+  const passed = passedDefaults(options)
   return {
     dir,
     diskless,
@@ -281,10 +311,10 @@ export function checkClusterOptions(options: ClusterOptions): ClusterSettings {
     routing: options.routing ?? 'client',
     timeout: options.timeout ?? timeoutMsDefault,
     isTimeoutElastic: options.timeout === undefined,
-    hasDefaultConflicts: options.conflicts === undefined,
+    passed,
     home: homeOf(options),
     log: options.log ?? logToStandardError,
-    defaults: checkProperties({}, base, nodes, diskless),
+    defaults: resolveDefaults(passed, nodes, { diskless }),
   }
 }
 
@@ -309,6 +339,12 @@ export function logToStandardError(level: 'info' | 'warn' | 'error', text: strin
   if (level !== 'info' || areDecisionsLogged()) writeError(`ringspun ${level}: ${text}`)
 }
 
+/** Returns the defaults with which another cluster would create the same buckets. */
+export function effectiveDefaults({ defaults, passed = defaults }: ClusterSettings): EffectiveDefaults {
+  const { conflicts, ...others } = defaultsOf(defaults)
+  return passed.conflicts === undefined ? others : { conflicts, ...others }
+}
+
 /** Returns the effective options, for `cluster.options`. */
 export function publicOptions(settings: ClusterSettings, ring: Ring): Cluster['options'] {
   const { dir, nodes, memory, valueBytesMax, decodedBytesMax } = settings
@@ -327,7 +363,7 @@ export function publicOptions(settings: ClusterSettings, ring: Ring): Cluster['o
     gossipEveryMs,
     routing,
     timeout,
-    ...defaultsOf(settings.defaults),
+    ...effectiveDefaults(settings),
     ...(threads !== undefined && { threads }),
     ...(store !== undefined && { store }),
     ...(home?.module !== undefined && { home: home.module }),

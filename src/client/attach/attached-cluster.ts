@@ -9,7 +9,7 @@ import { call, ownThreadId } from '../../runtime/threads/rendezvous.js'
 import type { AnyCluster, BucketProperties } from '../api/api.js'
 import type { AttachedAdmin } from '../api/operator.js'
 import type { ClusterStatus, StatusOptions } from '../api/reports.js'
-import { checkBucketOptions, logToStandardError } from '../arguments/options.js'
+import { checkBucketOptions, defaultsOf, logToStandardError } from '../arguments/options.js'
 import type { Buckets } from '../catalog/buckets.js'
 import type { Given } from '../catalog/given-properties.js'
 import { UsageWarnings } from '../catalog/usage-warnings.js'
@@ -29,14 +29,17 @@ export class AttachedCluster extends ClusterBase implements AnyCluster {
   readonly core: ClusterCore
   protected readonly warnings: UsageWarnings
 
-  /** `backupSource` tells a backup thread how to reach the same cluster. */
+  /**
+   * `backupSource` tells a backup thread how to reach the same cluster. `ownDefaults` are the bucket defaults
+   * that this thread's program has passed, if it has opened the cluster itself.
+   */
   constructor(
     protected attachment: Attachment,
     backupSource: () => BackupSource,
-    hasDefaultConflicts = attachment.settings.hasDefaultConflicts === true,
+    private readonly ownDefaults?: Given,
   ) {
     super()
-    this.warnings = new UsageWarnings(() => this.catalog, hasDefaultConflicts)
+    this.warnings = new UsageWarnings(() => this.catalog, this.defaults.conflicts === undefined)
     const { current, activity } = attachment.client.core
     this.core = { current, activity, atClose: (end) => this.atClose(end) }
     this.admin = new ForwardingAdmin({ core: this.core, attachment: () => this.attachment, backupSource })
@@ -58,19 +61,25 @@ export class AttachedCluster extends ClusterBase implements AnyCluster {
     return this.attachment.currentBuckets()
   }
 
+  /** The defaults of the buckets that this object creates. */
+  private get defaults(): Given {
+    const { passed, defaults } = this.attachment.settings
+    return this.ownDefaults ?? passed ?? defaultsOf(defaults)
+  }
+
   protected get client(): ClientThread {
     return this.attachment.client
   }
 
   protected useBucket(name: string, properties: Given): void {
-    this.attachment.useProperties(name, properties)
+    this.attachment.useProperties(name, properties, this.defaults)
   }
 
   protected async changeBucket(name: string, properties: Given): Promise<BucketProperties> {
     this.core.current.requests.check(undefined)
     const checked = checkBucketOptions(properties)
     this.leftovers?.noteOptions(name, checked)
-    await this.attachment.setProperties(name, checked)
+    await this.attachment.setProperties(name, checked, this.defaults)
     return this.catalog.get(name)
   }
 

@@ -9,13 +9,15 @@ import { bucketOf } from '../../base/internal-key.js'
 import { attempt } from '../../base/system/attempt.js'
 import type { RequestId } from '../../base/units.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
+import { isCacheBucket } from '../arguments/keys.js'
 import type { Buckets } from '../catalog/buckets.js'
-import type { Given } from '../catalog/given-properties.js'
-import { isPlainCache } from '../catalog/internal-buckets.js'
+import { conformed } from '../catalog/conform.js'
+import { definedOf, type Given } from '../catalog/given-properties.js'
+import { isManaged, isPlainCache } from '../catalog/internal-buckets.js'
 import { keepQuorums, type StoredQuorums } from '../catalog/stored-quorums.js'
 import { refusedPut } from '../catalog/write-gate.js'
 import type { UnstoredProperties } from '../requests/deferred-requests.js'
-import type { Failure } from './handle.js'
+import type { BucketStored, Failure } from './handle.js'
 
 /** The reason why the owning thread did not store the properties, and the properties that it has instead. */
 export interface NotStored extends Failure {
@@ -25,6 +27,10 @@ export interface NotStored extends Failure {
 
 interface PropertyChange {
   readonly properties: Given
+  /** The bucket defaults of the calling program, which apply if the bucket is new. */
+  readonly defaults: Given
+  /** The exact bucket that a holder of 0.9.0 is asked to create instead. It refuses if the bucket exists. */
+  proposal?: Given | undefined
   /** Set if the change only records the bucket, ahead of its first write. */
   readonly isWritten?: true
   /** The caller of `setBucket`. A change without one belongs to a `Bucket` object, and outlives a failure. */
@@ -37,6 +43,8 @@ interface Unstored {
   /** Only the IDs, so that a request that fails meanwhile frees its value. */
   waiting: RequestId[]
   isInFlight: boolean
+  /** Whether the waiting requests may have been built before this thread knew that the bucket exists. */
+  isFirst: boolean
   /** The result of the last attempt to store the first change. */
   failure: NotStored | undefined
 }
@@ -65,40 +73,57 @@ export class UnstoredBuckets implements UnstoredProperties {
   constructor(private readonly ports: UnstoredPorts) {}
 
   /** Applies a new `Bucket` object's properties. Throws if this thread can tell that they are invalid. */
-  use(name: string, properties: Given): void {
+  use(name: string, properties: Given, defaults: Given): void {
     const { buckets } = this.ports
     this.dropRejected(name)
     const last = this.unstored.get(name)?.changes.at(-1)
-    if (buckets.has(name) && !buckets.isChange(name, properties) && last?.caller === undefined) return
-    this.apply(name, properties)
-    this.enqueue(name, { properties })
+    const isKnown = buckets.givenOf(name) !== undefined
+    if (isKnown && !buckets.isChange(name, properties) && last?.caller === undefined) return
+    const wasDropped = buckets.dropped.has(name)
+    const change = { properties, defaults }
+    this.apply(name, change)
+    // The owning thread learns of a bucket without options at its first write.
+    if (wasDropped || buckets.givenOf(name) !== undefined) this.enqueue(name, change)
   }
 
   /** Applies the properties at once, and resolves when they are stored. A failure reverts them. */
-  set(name: string, properties: Given): Promise<void> {
+  set(name: string, properties: Given, defaults: Given): Promise<void> {
     return new Promise((resolve, reject) => {
       this.dropRejected(name)
-      this.apply(name, properties)
-      this.enqueue(name, { properties, caller: { resolve, reject } })
+      const change = { properties, defaults, caller: { resolve, reject } }
+      this.apply(name, change)
+      this.enqueue(name, change)
     })
   }
 
   /** Applies properties that the owning thread has accepted. Unsent changes stay on top of them. */
-  decided(name: string, properties: Given): void {
-    this.ports.buckets.set(name, properties, true)
+  decided({ bucket: [name, properties], isWhole = false, draft }: BucketStored): void {
+    this.ports.buckets.follow(name, properties, isWhole, draft)
     const kept = this.storedQuorums.get(name)
     if (kept !== undefined) {
       const { n = kept.n, r = kept.r } = properties
       this.storedQuorums.set(name, { ...kept, n, r: Math.min(r, n) })
     }
-    for (const change of this.unstored.get(name)?.changes.slice(1) ?? []) this.reapply(name, change)
+    for (const change of this.unstored.get(name)?.changes.slice(isWhole ? 0 : 1) ?? [])
+      this.reapply(name, change)
   }
 
   /** Makes the bucket's writes wait until the owning thread has recorded it. */
   record(name: string): void {
     const { buckets } = this.ports
-    buckets.queue.runNow(buckets.record(name))
-    this.enqueue(name, { properties: {}, isWritten: true })
+    buckets.get(name)
+    const change = {
+      properties: {},
+      defaults: buckets.drafts.get(name)?.defaults ?? {},
+      isWritten: true,
+    } as const
+    this.apply(name, change)
+    this.enqueue(name, change)
+  }
+
+  /** Has a new bucket stored ahead of a clear or a transaction, which the owning thread is asked for next. */
+  endDraft(name: string): void {
+    if (this.ports.buckets.drafts.has(name)) this.record(name)
   }
 
   /** Returns true if the request has to wait. It is then sent or refused later. */
@@ -109,8 +134,8 @@ export class UnstoredBuckets implements UnstoredProperties {
     const name = bucketOf(message.key)
     const bucket = this.unstored.get(name)
     if (bucket === undefined || !this.holdsWrites(name)) return false
-    // A read waits only to keep its place behind a write.
-    if (message.type === 'get' && bucket.waiting.length === 0) return false
+    // A read waits only to keep its place behind a write, or for a holder of 0.9.0 to confirm the mode.
+    if (message.type === 'get' && bucket.waiting.length === 0 && !bucket.changes[0]?.proposal) return false
     bucket.waiting.push(envelope.request)
     this.storeNext(name, bucket)
     return true
@@ -137,12 +162,14 @@ export class UnstoredBuckets implements UnstoredProperties {
 
   /** Hands the changes to this attachment's replacement. `Requests` moves or fails the waiting requests. */
   moveTo(next: UnstoredBuckets): void {
-    // A name that was only reopened is still dropped in buckets.json.
-    const { reopened, creations } = this.ports.buckets
-    for (const name of reopened)
-      if ((next.ports.buckets.creations.get(name) ?? 0) <= (creations.get(name) ?? 0)) next.use(name, {})
+    // A draft without options is not in buckets.json.
+    const { drafts, creations } = this.ports.buckets
+    for (const [name, { defaults }] of drafts)
+      if ((next.ports.buckets.creations.get(name) ?? 0) <= (creations.get(name) ?? 0))
+        attempt(() => next.use(name, {}, defaults))
     for (const [name, { changes }] of this.unstored) {
       for (const change of changes) {
+        change.proposal = undefined
         next.reapply(name, change)
         next.enqueue(name, change)
       }
@@ -157,12 +184,24 @@ export class UnstoredBuckets implements UnstoredProperties {
     this.unstored.clear()
   }
 
-  private apply(name: string, properties: Given): void {
-    const { buckets, hasDirectory } = this.ports
-    // Another process may have written to the bucket without giving it any properties.
-    const before = hasDirectory ? buckets.inspect(name) : buckets.find(name)
-    const after = buckets.set(name, properties)
+  private apply(name: string, change: PropertyChange): void {
+    const { buckets } = this.ports
+    const { properties, defaults, isWritten } = change
+    const isNew = buckets.isUnwritten(name) && buckets.drafts.appliesTo(name, properties)
+    const before = isNew ? undefined : buckets.inspect(name)
+    if (buckets.givenOf(name) === undefined) change.proposal = this.proposalFor(name, change)
+    if (isWritten && !change.proposal) return buckets.queue.runNow(buckets.record(name, defaults))
+    const after = buckets.set(name, change.proposal ?? properties, false, defaults)
     if (before !== undefined) keepQuorums(this.storedQuorums, name, before, after)
+  }
+
+  /** A holder of 0.9.0 would give a new bucket siblings, and does not announce those without options. */
+  private proposalFor(name: string, { properties: asked, defaults }: PropertyChange): Given | undefined {
+    const { buckets } = this.ports
+    if (buckets.settings.passed !== undefined || isCacheBucket(name) || isManaged(name, asked))
+      return undefined
+    const first = buckets.drafts.propertiesOf(name, { asked: definedOf(asked), defaults })
+    return first.exact && !asked.exact ? first : undefined
   }
 
   private enqueue(name: string, change: PropertyChange): void {
@@ -170,9 +209,11 @@ export class UnstoredBuckets implements UnstoredProperties {
       changes: [],
       waiting: [],
       isInFlight: false,
+      isFirst: false,
       failure: undefined,
     }
     this.unstored.set(name, bucket)
+    bucket.isFirst ||= change.isWritten === true || change.proposal !== undefined
     bucket.changes.push(change)
     this.storeNext(name, bucket)
   }
@@ -183,7 +224,8 @@ export class UnstoredBuckets implements UnstoredProperties {
     if (change === undefined) {
       this.unstored.delete(name)
       this.storedQuorums.delete(name)
-      for (const envelope of this.takeWaiting(bucket)) this.ports.send(envelope)
+      for (const envelope of this.takeWaiting(bucket))
+        this.ports.send(bucket.isFirst ? conformed(envelope, this.ports.buckets.inspect(name)) : envelope)
       return
     }
     bucket.isInFlight = true
@@ -203,6 +245,12 @@ export class UnstoredBuckets implements UnstoredProperties {
   private failed(name: string, bucket: Unstored, failure: NotStored): void {
     const { code, reason, details } = failure
     const [first] = bucket.changes as [PropertyChange]
+    if (first.proposal !== undefined && failure.stored !== undefined) {
+      first.proposal = undefined
+      this.revert(name, bucket, failure, bucket.changes)
+      // The bucket may not have been recorded yet.
+      return this.record(name)
+    }
     for (const envelope of this.takeWaiting(bucket)) this.refuse(envelope, failure)
     if (first.caller !== undefined) {
       first.caller.reject(new RingspunError(code, reason, details))
@@ -241,8 +289,8 @@ export class UnstoredBuckets implements UnstoredProperties {
     for (const change of kept) this.reapply(name, change)
   }
 
-  private reapply(name: string, { properties, isWritten }: PropertyChange): void {
+  private reapply(name: string, change: PropertyChange): void {
     // The owning thread rejects an invalid change for the same reason, and that reaches the caller.
-    if (!isWritten) attempt(() => this.apply(name, properties))
+    attempt(() => this.apply(name, change))
   }
 }

@@ -8,10 +8,10 @@ import type { Welcome } from './handle.js'
 
 export function bucketsOf(settings: ClusterSettings, welcome: Welcome): Buckets {
   const buckets = new Buckets(settings)
-  for (const [name, given] of welcome.buckets) buckets.set(name, given, true)
+  const drafts = new Map(welcome.drafts)
+  for (const [name, given] of welcome.buckets) buckets.reset(name, given, drafts.get(name))
   for (const name of welcome.frozen) buckets.frozen.add(name)
   for (const name of welcome.dropped) buckets.forget(name)
-  for (const name of welcome.reopened ?? []) buckets.reopened.add(name)
   for (const [name, creation] of welcome.creations ?? []) buckets.creations.set(name, creation)
   return buckets
 }

@@ -1,16 +1,14 @@
 // The catalog: the state and properties of every bucket, and the order in which a change is validated
 // (given-properties.ts), stored (buckets-file.ts) and announced. Attached threads keep a copy in memory.
 //
-// Invariants: a change takes effect only once it is stored. A bucket keeps the mode (`conflicts`) of its
-// first use, whatever options the cluster is opened with later. A bucket without a mode in buckets.json uses
-// siblings. So does a bucket that is not in the file, unless its objects show otherwise or it belongs to a
-// cache.
+// Invariants: a change takes effect only once it is stored. A bucket is stored before its first write, and
+// is a draft (drafts.ts) until then. It keeps the mode of that write, whatever options the cluster
+// is opened with later. A bucket without a mode in buckets.json uses siblings.
 
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import { DiskQueue, type DiskSteps } from '../../storage/disk-steps.js'
 import type { BucketProperties } from '../api/api.js'
-import { areSameIndexes, type Indexes } from '../arguments/indexes.js'
 import {
   checkBucketName,
   isBucketName,
@@ -23,10 +21,13 @@ import { BucketGenerations, type GenerationPorts } from './bucket-generations.js
 import { checkMemories, nodeLimits, totalMemory } from './bucket-memory.js'
 import type { CatalogFiles, CatalogReader, CatalogWrite, Coverage } from './buckets-file.js'
 import { changeWarnings } from './change-warnings.js'
+import { Drafts } from './drafts.js'
+import { amendDraft, type Draft } from './first-properties.js'
 import {
   checkExact,
   checkHome,
   definedOf,
+  differs,
   type Given,
   resolveProperties,
   withoutNone,
@@ -49,8 +50,11 @@ export interface CatalogOwner extends Pick<GenerationPorts, 'confirm'> {
   jointReplicas(): number
   /** Wraps the steps that store that an existing bucket now has a home. */
   joinHome(name: string, store: DiskSteps): DiskSteps
-  /** Called after given properties have been stored. */
-  changed(name: string, given: Given): void
+  /**
+   * Called after given properties have been stored. With `isWhole`, they replace all earlier ones. There are
+   * none if a draft has only ended, or if a dropped name has only been opened.
+   */
+  changed(name: string, given: Given, isWhole: boolean): void
   promotedChanged(): void
   dropped(name: string): void
 }
@@ -69,11 +73,14 @@ interface PropertyPlan {
   readonly given: Given
   readonly effective: BucketProperties
   readonly startsOver: boolean
+  /** Set if the bucket remains a draft. */
+  readonly draft?: Draft | undefined
 }
 
 export class Buckets {
   /** The methods that return `DiskSteps` must run in this queue. */
   readonly queue: DiskQueue
+  readonly drafts: Drafts
   /** Returns the number of nodes that are not leaving, which limits a new n. */
   memberCount = (): number => this.settings.nodes
   /** The number of queued changes of each bucket that has any. */
@@ -91,8 +98,6 @@ export class Buckets {
   readonly promoted = new Set<string>()
   /** The buckets that were dropped, and accept no writes until they are opened again. */
   readonly dropped = new Set<string>()
-  /** The dropped names that have only been opened without options since. They can still become exact. */
-  readonly reopened = new Set<string>()
   /** Tells the buckets of one name apart. The number is the generation that the name's last drop started. */
   readonly creations = new Map<string, number>()
   /** How often each bucket has been cleared. */
@@ -110,6 +115,7 @@ export class Buckets {
     private readonly store?: CatalogFiles,
     private readonly owner?: CatalogOwner,
   ) {
+    this.drafts = new Drafts(settings, () => this.memberCount())
     this.queue = store?.queue ?? new DiskQueue()
     if (store !== undefined) this.load(store)
   }
@@ -130,9 +136,10 @@ export class Buckets {
     if (known !== undefined) return known
     if (!isStoredName(name)) checkBucketName(name)
     if (this.dropped.has(name)) return this.inspect(name)
-    const first = this.firstProperties(name)
-    const needsDisk = this.changing.has(name) || this.isStoredAtOnce(name, first)
-    return needsDisk ? this.queue.runNow(this.create(name)) : this.apply(name, first)
+    if (this.changing.has(name)) return this.queue.runNow(this.create(name))
+    if (this.drafts.appliesTo(name)) return this.startDraft(name, this.drafts.assumed(name))
+    const first = this.impliedProperties(name)
+    return this.isStoredAtOnce(name, first) ? this.queue.runNow(this.create(name)) : this.apply(name, first)
   }
 
   /** Returns undefined unless the bucket exists. */
@@ -144,11 +151,26 @@ export class Buckets {
   *create(name: string): DiskSteps<BucketProperties> {
     if (this.has(name)) return this.get(name)
     if (isManaged(name)) return yield* this.setSteps(name, { exact: true })
-    const first = this.firstProperties(name)
+    if (this.drafts.appliesTo(name)) return this.startDraft(name, this.drafts.assumed(name))
+    const first = this.impliedProperties(name)
     resolveProperties(this.settings, name, first)
     if (this.isStoredAtOnce(name, first))
       yield* this.saveOrRestore({ type: 'properties' }, { bucket: [name, first] })
     return this.apply(name, first)
+  }
+
+  /** Whether the bucket's mode is still open. */
+  isUnwritten(name: string): boolean {
+    return !this.given.has(name) || this.drafts.has(name)
+  }
+
+  /** Makes a bucket without options known to this thread. */
+  private startDraft(name: string, draft: Draft): BucketProperties {
+    const effective = resolveProperties(this.settings, name, this.drafts.propertiesOf(name, draft))
+    this.drafts.set(name, draft)
+    this.effective.set(name, effective)
+    this.dropped.delete(name)
+    return effective
   }
 
   private isStoredAtOnce(name: string, first: Given): boolean {
@@ -174,7 +196,12 @@ export class Buckets {
 
   /** Returns the properties that a bucket has or would get. Unlike `get`, it never creates the bucket. */
   inspect(name: string): BucketProperties {
-    return this.effective.get(name) ?? resolveProperties(this.settings, name, this.firstProperties(name))
+    const known = this.effective.get(name)
+    if (known !== undefined) return known
+    const first = this.drafts.appliesTo(name)
+      ? this.drafts.propertiesOf(name, this.drafts.assumed(name))
+      : this.impliedProperties(name)
+    return resolveProperties(this.settings, name, first)
   }
 
   /** Returns whether a bucket has ever been used, in this process or an earlier one. */
@@ -189,22 +216,44 @@ export class Buckets {
 
   /** Whether `record` must precede a write. A bucket with given properties is stored when it gets them. */
   needsRecord(name: string): boolean {
-    if (this.reopened.has(name)) return true
+    if (this.drafts.has(name)) return true
     if (this.recorded.has(name)) return false
+    if (!this.has(name) && this.drafts.appliesTo(name)) return true
     if (this.inspect(name).durability === 'memory') return false
-    if (Object.keys(this.given.get(name) ?? this.firstProperties(name)).length === 0) return true
+    if (Object.keys(this.given.get(name) ?? this.impliedProperties(name)).length === 0) return true
     this.recorded.add(name)
     return false
   }
 
-  /** Lists the bucket in the file, so that a later process cannot mistake it for a new one. */
-  *record(name: string): DiskSteps {
-    this.reopened.delete(name)
+  /**
+   * Lists the bucket in the file, so that a later process cannot mistake it for a new one, and ends its
+   * draft. `defaults` are those of the writing program, if it is not this one.
+   */
+  *record(name: string, defaults?: Given): DiskSteps {
     // A write that a drop has overtaken must not create the bucket again.
-    if (this.recorded.has(name) || this.dropped.has(name)) return
+    if (this.dropped.has(name)) return
     yield* this.create(name)
-    yield* this.save()
+    const draft = this.drafts.get(name)
+    if (draft === undefined) {
+      if (!this.recorded.has(name)) yield* this.save()
+    } else if (this.given.has(name)) this.endDraft(name)
+    else {
+      const plan = this.planDraft(name, { asked: {}, defaults: defaults ?? draft.defaults })
+      yield* this.commit(name, { ...plan, draft: undefined })
+    }
     this.recorded.add(name)
+  }
+
+  /** Does the work of `record` at once, if the bucket is a stored draft. Returns false otherwise. */
+  tryRecord(name: string): boolean {
+    const needsNoDisk = this.drafts.has(name) && this.given.has(name) && !this.changing.has(name)
+    if (needsNoDisk) this.endDraft(name)
+    return needsNoDisk
+  }
+
+  private endDraft(name: string): void {
+    this.drafts.delete(name)
+    this.owner?.changed(name, {}, false)
   }
 
   /** Removes the bucket's keys and properties in one write. */
@@ -233,12 +282,11 @@ export class Buckets {
     this.reset(name, undefined)
     this.recorded.delete(name)
     this.promoted.delete(name)
-    this.reopened.delete(name)
     this.dropped.add(name)
   }
 
-  /** Returns the properties to store at a bucket's first use: its mode, if a later open could change it. */
-  private firstProperties(name: string): Given {
+  /** Returns the properties that a bucket's name and the cluster's defaults imply, if it has no draft. */
+  private impliedProperties(name: string): Given {
     if (isCacheBucket(name)) return cacheProperties
     if (isManaged(name)) return this.firstManaged(name, {})
     if (isDatabaseBucket(name)) return { conflicts: 'last-write-wins' }
@@ -266,7 +314,7 @@ export class Buckets {
       const reason = `bucket ${name} cannot hold queues: the limit of such buckets is reached`
       throw new RingspunError('option-invalid', reason, { option: 'bucket', limit: limits.managedBucketsMax })
     }
-    if (this.effective.get(name)?.exact) return others
+    if (!this.isUnwritten(name) && this.effective.get(name)?.exact) return others
     return { ...this.firstManaged(name, asked), ...definedOf(others), exact: true }
   }
 
@@ -305,11 +353,21 @@ export class Buckets {
   }
 
   /** Replaces the given properties in memory only. Undefined makes the bucket unknown or dropped again. */
-  reset(name: string, given: Given | undefined): void {
+  reset(name: string, given: Given | undefined, draft?: Draft): void {
+    if (draft === undefined) this.drafts.delete(name)
+    else this.drafts.set(name, draft)
     if (given !== undefined) return void this.apply(name, given)
     this.given.delete(name)
     this.effective.delete(name)
     if (this.creations.has(name)) this.dropped.add(name)
+  }
+
+  /** Applies a change that the owning thread has announced. See `CatalogOwner.changed`. */
+  follow(name: string, given: Given, isWhole: boolean, draft: Draft | undefined): void {
+    if (isWhole) this.reset(name, given, draft)
+    else if (Object.keys(given).length > 0) this.set(name, given, true)
+    else if (this.given.has(name)) this.drafts.delete(name)
+    else this.queue.runNow(this.create(name))
   }
 
   givenOf(name: string): Given | undefined {
@@ -333,36 +391,40 @@ export class Buckets {
   /**
    * Changes the given properties, keeps the others, and returns once they are on disk. `isDecided` means that
    * the owning thread has already accepted the change, even if this thread used the bucket with other
-   * properties before it was notified.
+   * properties before it was notified. A new bucket gets `defaults`, which the calling program has passed.
    */
-  set(name: string, asked: Given, isDecided = false): BucketProperties {
-    const isCurrent = this.has(name) && !this.changing.has(name) && !this.plan(name, asked, isDecided)
-    return isCurrent ? this.get(name) : this.queue.runNow(this.setSteps(name, asked, isDecided))
+  set(name: string, asked: Given, isDecided = false, defaults = this.settings.passed): BucketProperties {
+    const isOwn = this.given.has(name) || (this.has(name) && this.drafts.get(name)?.defaults === defaults)
+    const isCurrent = isOwn && !this.changing.has(name) && !this.plan(name, asked, isDecided, defaults)
+    return isCurrent ? this.get(name) : this.queue.runNow(this.setSteps(name, asked, isDecided, defaults))
   }
 
   /** Returns the properties that `set` would give the bucket now, or throws its error. */
   preview(name: string, asked: Given): BucketProperties {
-    return this.plan(name, asked, false)?.effective ?? this.inspect(name)
+    return this.plan(name, asked, false, this.settings.passed)?.effective ?? this.inspect(name)
   }
 
   /** Returns undefined if nothing would change. */
-  private plan(name: string, asked: Given, isDecided: boolean): PropertyPlan | undefined {
+  private plan(name: string, asked: Given, isDecided: boolean, defaults?: Given): PropertyPlan | undefined {
     if (!isStoredName(name)) checkBucketName(name)
+    if (!isDecided && this.isUnwritten(name) && this.drafts.appliesTo(name, asked)) {
+      const earlier = this.given.has(name) ? this.drafts.get(name) : undefined
+      const draft = amendDraft(earlier ?? { asked: {}, defaults: defaults ?? {} }, definedOf(asked))
+      return differs(earlier?.asked ?? {}, draft.asked) ? this.planDraft(name, draft) : undefined
+    }
     const isInternal = !isDecided && (this.isManaged(name) || isManaged(name, asked))
     const properties = isInternal ? this.withManaged(name, asked) : asked
     if (!this.isChange(name, properties)) return undefined
-    const isUnused = this.reopened.has(name)
+    const isUnused = this.drafts.has(name)
     const known = this.effective.get(name)
     const startsOver = isUnused || (isInternal && known?.exact !== true)
     if (!isDecided && !startsOver && known !== undefined) checkExact(this.settings, name, known, properties)
-    if (!isDecided && !isInternal && (properties.n ?? known?.n) !== known?.n)
-      checkQuorum('n', properties.n, Math.min(this.memberCount(), limits.replicasMax))
-    if (properties.home === 'all') checkHome(this.settings, name, this.homed())
+    if (!isDecided && !isInternal && (properties.n ?? known?.n) !== known?.n) this.checkReplicas(properties.n)
+    this.checkResources(name, properties)
     // An exact bucket uses last-write-wins, whatever the default is.
-    const first = properties.exact === true ? {} : this.firstProperties(name)
+    const first = properties.exact === true ? {} : this.impliedProperties(name)
     const before = this.given.get(name)
     const wanted = definedOf(properties)
-    if (properties.memory) checkMemories(this.effective, name, properties.memory, totalMemory(this.settings))
     const given = withoutNone({ ...(isUnused ? first : (before ?? first)), ...wanted })
     const effective = resolveProperties(this.settings, name, given)
     // An exact bucket stores all its properties, so that its quorums do not change with later defaults.
@@ -370,30 +432,65 @@ export class Buckets {
     return { wanted, given: hasFixedQuorums ? effective : given, effective, startsOver }
   }
 
+  private planDraft(name: string, draft: Draft): PropertyPlan {
+    this.checkReplicas(draft.asked.n ?? draft.defaults.n)
+    this.checkResources(name, draft.asked)
+    const given = this.drafts.propertiesOf(name, draft)
+    const effective = resolveProperties(this.settings, name, given)
+    // Other hosts write to a bucket with a home without notice.
+    const isDraft = this.drafts.mayHaveOptions && effective.home !== 'all'
+    return { wanted: given, given, effective, startsOver: true, draft: isDraft ? draft : undefined }
+  }
+
+  private checkReplicas(n: number | undefined): void {
+    if (n !== undefined) checkQuorum('n', n, Math.min(this.memberCount(), limits.replicasMax))
+  }
+
+  private checkResources(name: string, { home, memory }: Given): void {
+    if (home === 'all') checkHome(this.settings, name, this.homed())
+    if (memory) checkMemories(this.effective, name, memory, totalMemory(this.settings))
+  }
+
   /** The steps of `set`. */
-  *setSteps(name: string, asked: Given, isDecided = false): DiskSteps<BucketProperties> {
-    const plan = this.plan(name, asked, isDecided)
-    if (plan === undefined) return yield* this.dropped.has(name) ? this.reopen(name) : this.create(name)
-    const { wanted, given, effective, startsOver } = plan
-    // A bucket that only has the defaults may hold volatile objects without being in the catalog.
-    const unknown: Given = effective.exact ? {} : { durability: this.settings.defaults.durability }
-    const before = this.find(name) ?? unknown
+  *setSteps(
+    name: string,
+    asked: Given,
+    isDecided = false,
+    defaults = this.settings.passed,
+  ): DiskSteps<BucketProperties> {
+    const plan = this.plan(name, asked, isDecided, defaults)
+    return yield* plan === undefined ? this.open(name, defaults) : this.commit(name, plan)
+  }
+
+  /** Opens a bucket without changing it. A dropped name becomes usable again in all threads. */
+  private *open(name: string, defaults: Given = {}): DiskSteps<BucketProperties> {
+    const wasDropped = this.dropped.has(name)
+    const isDraft = !this.given.has(name) && this.drafts.appliesTo(name)
+    const properties = isDraft ? this.startDraft(name, { asked: {}, defaults }) : yield* this.create(name)
+    if (wasDropped) this.owner?.changed(name, {}, false)
+    return properties
+  }
+
+  private *commit(name: string, plan: PropertyPlan): DiskSteps<BucketProperties> {
+    const { wanted, given, effective, startsOver, draft } = plan
+    const known = this.find(name)
+    // A draft has no values to which a change could matter, but other code may count on its indexes.
+    const before = startsOver ? { ...effective, indexes: known?.indexes ?? {} } : (known ?? effective)
     const { durability } = before
     if (this.owner && this.has(name) && !startsOver)
       yield* this.owner.prepare(name, this.get(name), effective)
     if (this.isListed(name, this.given.get(name)) || this.isListed(name, given))
       yield* this.savePlan(name, plan)
-    this.apply(name, given)
+    this.reset(name, given, draft)
     // A cache is never promoted, because the invalidations of its volatile entries are not on disk.
     if (!isCacheBucket(name) && (durability === 'memory') !== (effective.durability === 'memory')) {
       if (durability === 'memory') this.promoted.add(name)
       else this.promoted.delete(name)
       this.owner?.promotedChanged()
     }
-    if (this.owner && !startsOver)
+    if (this.owner)
       for (const warning of changeWarnings(name, before, effective)) this.settings.log('warn', warning)
-    this.reopened.delete(name)
-    this.owner?.changed(name, wanted)
+    this.owner?.changed(name, startsOver ? given : wanted, startsOver)
     return this.get(name)
   }
 
@@ -416,22 +513,10 @@ export class Buckets {
     if (next) this.generations.publish(name, next)
   }
 
-  private *reopen(name: string): DiskSteps<BucketProperties> {
-    const properties = yield* this.create(name)
-    this.reopened.add(name)
-    this.owner?.changed(name, {})
-    return properties
-  }
-
   /** Returns true if any of the properties is new, or differs from its previous value. */
   isChange(name: string, properties: Given): boolean {
-    const before = this.given.get(name) ?? {}
-    return Object.entries(withoutNone(properties, before)).some(
-      ([key, value]) =>
-        value !== undefined &&
-        before[key as keyof BucketProperties] !== value &&
-        !(key === 'indexes' && areSameIndexes(value as Indexes, before.indexes)),
-    )
+    const stored = this.given.get(name)
+    return differs(stored === undefined ? {} : (this.drafts.get(name)?.asked ?? stored), properties)
   }
 
   /** The buckets that have a home. */

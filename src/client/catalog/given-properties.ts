@@ -4,6 +4,7 @@
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { BucketProperties } from '../api/api.js'
+import { areSameIndexes, type Indexes } from '../arguments/indexes.js'
 import { isCacheBucket } from '../arguments/keys.js'
 import { type ClusterSettings, checkProperties } from '../arguments/options.js'
 import { cacheProperties, isManaged } from './internal-buckets.js'
@@ -24,6 +25,16 @@ export function withoutNone(given: Given, before: Given = {}): Given {
   if (given.home !== 'none' || before.home !== undefined) return given
   const { home: _none, ...others } = given
   return others
+}
+
+/** Returns true if any of the properties is new, or differs from its previous value. */
+export function differs(before: Given, properties: Given): boolean {
+  return Object.entries(withoutNone(properties, before)).some(
+    ([key, value]) =>
+      value !== undefined &&
+      before[key as keyof BucketProperties] !== value &&
+      !(key === 'indexes' && areSameIndexes(value as Indexes, before.indexes)),
+  )
 }
 
 /**
@@ -48,10 +59,15 @@ export function fitDefaults(defaults: BucketProperties, given: Given): BucketPro
   return { ...defaults, n, r, w, dw, durability }
 }
 
+/** Returns the mode of a bucket that was stored without one, and is not exact. */
+export function impliedMode(name: string): BucketProperties['conflicts'] {
+  return name === 'default' ? 'last-write-wins' : 'siblings'
+}
+
 /** Does not compare n with the number of nodes, which changes while the cluster is open. */
 export function resolveProperties(settings: ClusterSettings, name: string, given: Given): BucketProperties {
   const { defaults, diskless } = settings
-  const conflicts = name === 'default' || given.exact === true ? 'last-write-wins' : 'siblings'
+  const conflicts = given.exact === true ? 'last-write-wins' : impliedMode(name)
   const base = isCacheBucket(name) ? cacheProperties : fitDefaults({ ...defaults, conflicts }, given)
   if (given.home === 'all' && isManaged(name, given)) {
     const reason = `bucket ${name} cannot have a home, because it holds the queues or locks of one host: for queues across hosts, use BullMQ with Redis, and for locks, pass home: 'all' to cluster.lock`

@@ -1,5 +1,6 @@
 // Warns when a call behaves differently from what the application's own options suggest: a put adds a sibling
-// although it never chose siblings, or a range uses an index that another declaration has redefined.
+// in a bucket that got siblings as an earlier release's default, or a range uses an index that another
+// declaration has redefined.
 //
 // Invariant: no warning changes a result, and a cluster object logs each of them at most once.
 
@@ -38,7 +39,7 @@ export class UsageWarnings {
     this.mayWarnOfSiblings = false
     buckets.settings.log(
       'warn',
-      `a put without a context added a sibling in bucket ${name} instead of replacing the key's value, and a get's value throws too-many-siblings if siblings differ. To replace values, use update, pass the context of a get, or pass { conflicts: 'last-write-wins' } to cluster.bucket. If siblings are intended, pass a merge function or { conflicts: 'siblings' }`,
+      `a put without a context added a sibling in bucket ${name} instead of replacing the key's value, and a get's value throws too-many-siblings if siblings differ. The bucket got siblings as the default of an earlier release. To replace values, convert it with cluster.admin.makeExact('${name}'). If siblings are intended, pass a merge function or { conflicts: 'siblings' }`,
     )
   }
 

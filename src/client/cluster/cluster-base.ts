@@ -60,7 +60,10 @@ export abstract class ClusterBase implements AttachedCluster {
 
   /** Opens a bucket by its stored name, which may be a reserved name. */
   storedBucket<T>(name: string, options: BucketOptions<T>, warnings?: UsageWarnings): ClusterBucket<T> {
-    this.useBucket(name, checkBucketOptions(options))
+    const given = checkBucketOptions(options)
+    const isMerged = options.merge !== undefined && (given.conflicts ?? given.exact) === undefined
+    const needsSiblings = isMerged && this.catalog.isUnwritten(name)
+    this.useBucket(name, needsSiblings ? { ...given, conflicts: 'siblings' } : given)
     return new ClusterBucket<T>(this.core, name, options, warnings)
   }
 

@@ -11,7 +11,12 @@ import { attempt } from '../../base/system/attempt.js'
 import type { DataDirectory } from '../../storage/data-directory.js'
 import { readJson } from '../../storage/json-files.js'
 import type { ClusterOptions } from '../api/api.js'
-import { type ClusterSettings, checkClusterOptions, defaultNames } from '../arguments/options.js'
+import {
+  type ClusterSettings,
+  checkClusterOptions,
+  defaultNames,
+  effectiveDefaults,
+} from '../arguments/options.js'
 
 const file = 'options.json'
 const names = ['memory', 'valueBytesMax', 'reapAfterMs', ...defaultNames] as const
@@ -53,7 +58,7 @@ function write(directory: DataDirectory, record: OptionsFile): void {
 }
 
 export function recordOptions(directory: DataDirectory, settings: ClusterSettings): void {
-  write(directory, { effective: true, ...pick({ ...settings, ...settings.defaults }, names) })
+  write(directory, { effective: true, ...pick({ ...settings, ...effectiveDefaults(settings) }, names) })
 }
 
 export function recordOverrides(directory: DataDirectory, overrides: Overrides): void {

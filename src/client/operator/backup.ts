@@ -22,7 +22,7 @@ import { FrameWriter, type Summary } from '../../storage/backup/frames.js'
 import { receiptsBucket } from '../../transactions/ports.js'
 import type { Snapshot, SnapshotObject } from '../../transactions/snapshot.js'
 import type { BucketProperties, ClusterOptions } from '../api/api.js'
-import { isBucketName, isDatabaseBucket } from '../arguments/keys.js'
+import { isBucketName, isCacheBucket, isDatabaseBucket } from '../arguments/keys.js'
 import { noOptions } from '../arguments/option-checks.js'
 import { defaultNames } from '../arguments/options.js'
 import { countPartitions, partitionsFrom } from '../bucket/partition-counts.js'
@@ -148,11 +148,14 @@ async function* bucketFrames(
     // Another holder has a new table of generations, and may have lost a bucket that is kept only in memory.
     const isKept = () => core.current.generations === generations || isPersistent(cluster, name)
     const creation = cluster.creationOf(name)
-    const { exact, conflicts, ttl } = cluster.inspectBucket(name)
-    const [, properties = {}] = cluster.givenProperties().find(([bucket]) => bucket === name) ?? []
+    const effective = cluster.inspectBucket(name)
+    const { exact, conflicts, ttl } = effective
+    const [, stored] = cluster.givenProperties().find(([bucket]) => bucket === name) ?? []
+    // A bucket that is not stored yet may get its first write during the backup.
+    const properties = stored ?? (exact ? effective : isCacheBucket(name) ? {} : { conflicts })
     // A name that was reopened after a drop may get its properties later. Any other change of the ttl is
     // routine, and must not keep the backup from finishing.
-    const isTtlPending = creation !== 0 && properties.ttl === undefined
+    const isTtlPending = creation !== 0 && stored?.ttl === undefined
     const isSameBucket = () => {
       const current = cluster.inspectBucket(name)
       const isAlike = current.exact === exact && current.conflicts === conflicts

@@ -21,7 +21,8 @@ export async function withCluster<T>(
   experiment?: Experiment,
 ): Promise<T> {
   laboratory.signal.throwIfAborted()
-  const given = { dir: laboratory.directory(), nodes: 3, memory: 64 * MiB, log: () => {}, ...options }
+  const usual = { nodes: 3, conflicts: 'siblings', memory: 64 * MiB, log: () => {} } as const
+  const given = { dir: laboratory.directory(), ...usual, ...options }
   const cluster = await openCluster(given, experiment)
   try {
     return await use(cluster)

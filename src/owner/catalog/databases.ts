@@ -30,8 +30,7 @@ function nameOfDatabase(index: number): string {
 }
 
 /**
- * Returns the properties of a bucket, by its stored name. This does not count as using the bucket, which can
- * still become exact until its first request.
+ * Returns the properties of a bucket, by its stored name. This does not create the bucket.
  */
 export function propertiesOf(cluster: Cluster, name: string): BucketProperties {
   if (!isDatabaseBucket(name)) checkBucketName(name)
@@ -56,20 +55,19 @@ export function countDatabase(cluster: Cluster, index: number): Promise<KeyCount
 }
 
 /**
- * Opens a database from 1 to 15 as a last-write-wins bucket, as in Redis. The first call for a database
- * stores its properties, which takes a few milliseconds.
+ * Opens a database from 1 to 15. It is exact or uses last-write-wins, so a key has one value, as in Redis.
  */
 export function openDatabase<T>(cluster: Cluster, index: number, options: BucketOptions<T> = {}): Bucket<T> {
   const name = databaseBucket(index)
   const known = cluster as Cluster & WithDatabases
-  return known.storedBucket(name, { ...options, conflicts: 'last-write-wins' })
+  return known.storedBucket(name, options)
 }
 
 /** Changes properties of a database from 1 to 15, and returns all its properties. */
 export function setDatabase(
   cluster: Cluster,
   index: number,
-  properties: Partial<Omit<BucketProperties, 'conflicts'>>,
+  properties: Partial<BucketProperties>,
 ): BucketProperties {
   return openDatabase(cluster, index, properties).properties
 }

@@ -9,6 +9,7 @@ import { bucketOf } from '../../base/internal-key.js'
 import { attempt } from '../../base/system/attempt.js'
 import type { BucketProperties } from '../../client/api/api.js'
 import type { Buckets } from '../../client/catalog/buckets.js'
+import { conformed } from '../../client/catalog/conform.js'
 import { definedOf, type Given } from '../../client/catalog/given-properties.js'
 import { isManaged } from '../../client/catalog/internal-buckets.js'
 import { keepQuorums, type StoredQuorums } from '../../client/catalog/stored-quorums.js'
@@ -25,6 +26,8 @@ interface Preview {
 /** The requests that wait for a bucket's unstored changes. */
 interface Held {
   changes: number
+  /** Whether they are the first writes, which may have been built from a draft. */
+  isFirst: boolean
   readonly requests: Envelope[]
 }
 
@@ -85,7 +88,13 @@ export class LocalCatalog implements GatePorts {
   }
 
   readonly record = (name: string): void => {
-    this.holdWrites(name, this.buckets.queue.run(this.buckets.record(name)))
+    if (this.buckets.tryRecord(name)) return
+    this.holdWrites(name, this.buckets.queue.run(this.buckets.record(name))).isFirst = true
+  }
+
+  /** Stores a new bucket ahead of a clear or a transaction, whose own changes enter the queue later. */
+  endDraft(name: string): void {
+    if (this.buckets.isUnwritten(name) && this.buckets.drafts.appliesTo(name)) this.record(name)
   }
 
   /** Returns true if the request was refused or has to wait. */
@@ -109,18 +118,20 @@ export class LocalCatalog implements GatePorts {
     return true
   }
 
-  private holdWrites(name: string, stored: Promise<unknown>): void {
-    const held = this.held.get(name) ?? { changes: 0, requests: [] }
+  private holdWrites(name: string, stored: Promise<unknown>): Held {
+    const held = this.held.get(name) ?? { changes: 0, isFirst: false, requests: [] }
     this.held.set(name, held)
     held.changes++
     const ended = (error?: RingspunError) => {
       if (--held.changes === 0) this.held.delete(name)
-      for (const request of held.requests.splice(0)) {
+      for (const waiting of held.requests.splice(0)) {
+        const request = held.isFirst ? conformed(waiting, this.propertiesOf(name)) : waiting
         if (error && request.message.type === 'put')
           this.reply(refusedPut(request, error.code, error.message))
         else if (!this.intercept(request)) this.send(request)
       }
     }
     stored.then(() => ended(), ended)
+    return held
   }
 }

@@ -11,9 +11,10 @@ import { retry } from '../../base/retry.js'
 import type { Key, Millis } from '../../base/units.js'
 import { version } from '../../base/version.js'
 import type { BucketOptions, ClusterOptions } from '../../client/api/api.js'
-import { describe } from '../../client/arguments/keys.js'
+import { describe, isCacheBucket } from '../../client/arguments/keys.js'
 import { checkClusterOptions } from '../../client/arguments/options.js'
 import { mergeObject } from '../../client/bucket/make-put.js'
+import { impliedMode } from '../../client/catalog/given-properties.js'
 import { isBackedUp, isManaged } from '../../client/catalog/internal-buckets.js'
 import { keptOptions } from '../../client/operator/backup.js'
 import { replicaCountOf, withPlace } from '../../core/versions/mode.js'
@@ -118,11 +119,16 @@ function createBucket(cluster: LocalCluster, { name, properties }: BackupBucket)
   // The bucket gets its home back when an application opens the directory with that home.
   const { home: _home, ...own } = properties as BucketOptions<unknown>
   try {
-    cluster.storedBucket(name, own)
+    // A bucket that was stored without a mode is not exact.
+    cluster.storedBucket(name, hasMode(name, own) ? own : { ...own, conflicts: impliedMode(name) })
   } catch (error) {
     const isMemory = error instanceof RingspunError && error.details['option'] === 'memory'
     throw naming(`bucket ${name}${isMemory ? ' with this --memory and --nodes' : ''}`, error)
   }
+}
+
+function hasMode(name: string, { exact, conflicts }: BucketOptions<unknown>): boolean {
+  return exact === true || conflicts !== undefined || isCacheBucket(name)
 }
 
 function naming(subject: string, error: unknown): unknown {

@@ -8,17 +8,21 @@ import { codesOf, requestOf, settingsOf } from '../catalog/helpers.js'
 
 const diskFull: NotStored = { code: 'storage-unavailable', reason: 'full', details: {}, stored: undefined }
 
-function open() {
-  const buckets = new Buckets(settingsOf())
+const defaults = { conflicts: 'siblings' } as const
+
+function open(settings = settingsOf()) {
+  const buckets = new Buckets(settings)
   const asked: { readonly properties: object; readonly done: (failure?: NotStored) => void }[] = []
   const sent: string[] = []
   const replies: Envelope[] = []
   const requests = new Map<number, Envelope>()
-  const send = ({ message }: Envelope) => void sent.push(message.type)
+  const messages: object[] = []
+  const send = ({ message }: Envelope) => void (messages.push(message) && sent.push(message.type))
   const unstored = new UnstoredBuckets({
     buckets,
     hasDirectory: true,
-    store: (_name, { properties }, done) => void asked.push({ properties, done }),
+    store: (_name, { properties, proposal }, done) =>
+      void asked.push({ properties: proposal ?? properties, done }),
     envelopeOf: (id) => requests.get(id),
     send,
     reply: (response) => void replies.push(response),
@@ -30,12 +34,12 @@ function open() {
     if (!unstored.intercept(request)) send(request)
   }
   const respond = (failure?: NotStored) => asked.shift()?.done(failure)
-  return { buckets, unstored, asked, sent, replies, requests, submit, respond }
+  return { buckets, unstored, asked, sent, messages, replies, requests, submit, respond }
 }
 
 test('a write that has failed while it waited is not sent', () => {
   const { unstored, sent, requests, submit, respond } = open()
-  unstored.use('b', { ttl: 5 })
+  unstored.use('b', { ttl: 5 }, defaults)
   submit('put')
   submit('get')
   requests.delete(1)
@@ -45,8 +49,8 @@ test('a write that has failed while it waited is not sent', () => {
 
 test('a write waits for all unstored changes of its bucket, and a later read waits behind it', () => {
   const { unstored, sent, submit, respond } = open()
-  unstored.use('b', { ttl: 5 })
-  unstored.use('b', { w: 3 })
+  unstored.use('b', { ttl: 5 }, defaults)
+  unstored.use('b', { w: 3 }, defaults)
   submit('get')
   submit('put', 'other')
   expect(sent.splice(0)).toEqual(['get', 'put'])
@@ -69,7 +73,7 @@ test('the first write to a bucket without properties waits until the bucket is r
 
 test('if the properties cannot be stored, the waiting writes are refused, and the next write tries again', () => {
   const { unstored, asked, sent, replies, submit, respond } = open()
-  unstored.use('b', { ttl: 5 })
+  unstored.use('b', { ttl: 5 }, defaults)
   submit('put')
   submit('get')
   respond(diskFull)
@@ -82,7 +86,7 @@ test('if the properties cannot be stored, the waiting writes are refused, and th
 
 test('a failed setBucket returns to the stored properties', async () => {
   const { buckets, unstored, respond } = open()
-  const changed = unstored.set('b', { ttl: 5 })
+  const changed = unstored.set('b', { ttl: 5 }, defaults)
   expect(buckets.get('b').ttl).toBe(5)
   respond({ ...diskFull, stored: { ttl: 1 } })
   await expect(changed).rejects.toMatchObject({ code: 'storage-unavailable' })
@@ -91,10 +95,22 @@ test('a failed setBucket returns to the stored properties', async () => {
 
 test('after a handover, writes wait until the next holder has stored the properties', () => {
   const [last, next] = [open(), open()]
-  last.unstored.use('b', { ttl: 5 })
+  last.unstored.use('b', { ttl: 5 }, defaults)
   last.unstored.moveTo(next.unstored)
   next.submit('put')
   expect([next.sent, next.buckets.get('b').ttl]).toEqual([[], 5])
   next.respond()
   expect(next.sent).toEqual(['put'])
+})
+
+test('a holder of 0.9.0 is asked for an exact bucket, and requests adapt if it has one with siblings', () => {
+  const { unstored, buckets, asked, messages, submit, respond } = open({ ...settingsOf(), passed: undefined })
+  unstored.use('b', {}, {})
+  expect(asked).toMatchObject([{ properties: { exact: true } }])
+  for (const type of ['get', 'put'] as const) submit(type)
+  respond({ code: 'option-invalid', reason: 'used before', details: {}, stored: {} })
+  expect(messages).toEqual([])
+  while (asked.length > 0) respond()
+  expect(buckets.get('b').conflicts).toBe('siblings')
+  expect(messages).toMatchObject([{ conflicts: 'siblings' }, { conflicts: 'siblings', exact: false, dw: 1 }])
 })

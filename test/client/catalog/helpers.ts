@@ -12,7 +12,7 @@ import { DiskQueue, type DiskSteps } from '../../../dist/storage/disk-steps.js'
 import { folderOfFile } from '../../support/end-of-file.js'
 
 export function settingsOf(options: ClusterOptions = {}) {
-  return checkClusterOptions({ dir: './data', nodes: 5, log: () => {}, ...options })
+  return checkClusterOptions({ dir: './data', conflicts: 'siblings', nodes: 5, log: () => {}, ...options })
 }
 
 /** Each write waits for an fsync, so it ends in a later turn of the event loop unless the caller blocks. */

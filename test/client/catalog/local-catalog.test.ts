@@ -5,6 +5,8 @@ import type { Envelope } from '../../../dist/core/protocol/envelope.js'
 import { LocalCatalog } from '../../../dist/owner/catalog/local-catalog.js'
 import { codesOf, FakeDisk, requestOf } from './helpers.js'
 
+const siblings = { conflicts: 'siblings' }
+
 function open() {
   const disk = new FakeDisk()
   const buckets = disk.open()
@@ -27,8 +29,8 @@ describe('new properties', () => {
     expect(sent).toEqual([['get', undefined]])
     await stored
     expect(sent.slice(1)).toEqual([
-      ['put', { ttl: 5 }],
-      ['get', { ttl: 5 }],
+      ['put', { ...siblings, ttl: 5 }],
+      ['get', { ...siblings, ttl: 5 }],
     ])
   })
 
@@ -38,7 +40,7 @@ describe('new properties', () => {
     const changes = [catalog.set('b', { ttl: 5 }), catalog.set('b', { w: 3 })]
     submit(requestOf('put', 'b'))
     await Promise.all(changes)
-    expect(sent).toEqual([['put', { ttl: 5, w: 3 }]])
+    expect(sent).toEqual([['put', { ...siblings, ttl: 5, w: 3 }]])
   })
 
   test('do not hold the writes to another bucket', async () => {
@@ -58,7 +60,7 @@ describe('new properties', () => {
     for (const type of ['put', 'get'] as const) submit(requestOf(type, 'b'))
     await expect(stored).rejects.toThrow('the disk is full')
     await refusals().toEqual(['storage-unavailable'])
-    expect([sent, catalog.propertiesOf('b').ttl]).toEqual([[['get', { ttl: 1 }]], 1])
+    expect([sent, catalog.propertiesOf('b').ttl]).toEqual([[['get', { ...siblings, ttl: 1 }]], 1])
   })
 })
 
@@ -68,7 +70,7 @@ describe('the write gate', () => {
     submit(requestOf('put', 'b'))
     expect(sent).toEqual([])
     await buckets.queue.drained()
-    expect(sent).toEqual([['put', {}]])
+    expect(sent).toEqual([['put', { ...siblings }]])
   })
 
   test('refuses a write to a frozen bucket, but passes reads and merges', async () => {

@@ -92,6 +92,7 @@ describe("an application's bucket", () => {
       ended: () => {},
     })
     buckets.set('b', { n: 3, r: 2, w: 2 })
+    buckets.tryRecord('b')
     const isJoint = () => table.of(bucketPrefix('b'))?.isJoint === true
     return { disk, buckets, changes, world, isJoint }
   }
@@ -183,7 +184,7 @@ describe("an application's bucket", () => {
     'relies on $expected replicas after runs with the default n $defaults',
     ({ expected, defaults, joint = [] }) => {
       const { buckets, changes } = open({ defaults: defaults.map((n) => ({ n, r: 1 })), joint })
-      buckets.get('follower')
+      buckets.reset('follower', {})
       changes.load()
       expect([changes.replicasWritten('follower'), changes.replicasWritten('b')]).toEqual([expected, 3])
     },

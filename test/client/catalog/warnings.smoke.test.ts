@@ -1,6 +1,8 @@
 // The warnings about a bucket's options: indexes that a declaration takes away, and siblings that the
 // application did not choose or is about to lose.
 
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { Cluster, type ClusterOptions } from '../../../dist/index.js'
 import { temporary } from '../../runtime/threads/cluster-helpers.js'
@@ -14,6 +16,17 @@ async function open(options: ClusterOptions = {}) {
   const cluster = await Cluster.open({ ...small, threads: 0, timeout: 60_000, ...options, log })
   onTestFinished(() => cluster.close())
   return { cluster, warnings }
+}
+
+/** Opens a directory whose buckets have no stored mode, like those that 0.9.0 created without options. */
+async function openUpgraded(options: ClusterOptions = {}) {
+  const dir = temporary()
+  const { cluster } = await open({ dir })
+  for (const name of ['notes', 'others', 'shop']) cluster.bucket(name, { conflicts: 'siblings' })
+  await cluster.close()
+  for (const file of ['buckets.json', 'buckets.json.new'].map((name) => join(dir, name)))
+    writeFileSync(file, readFileSync(file, 'utf8').replace(/"conflicts": ?"siblings"/g, ''))
+  return open({ dir, conflicts: undefined, ...options })
 }
 
 test('each index that a declaration removes or redefines is named in a warning', async () => {
@@ -54,7 +67,7 @@ test('a restart with an earlier declaration names the index that it removes', as
 
 test('a change to last-write-wins says that older siblings are dropped, and the reverse keeps values', async () => {
   const { cluster, warnings } = await open()
-  cluster.bucket('notes')
+  await cluster.bucket('notes').put('key', 1)
   cluster.bucket('notes', last)
   cluster.bucket('notes', { conflicts: 'siblings' })
   expect(warnings).toEqual([
@@ -63,7 +76,7 @@ test('a change to last-write-wins says that older siblings are dropped, and the 
   ])
 })
 
-test('a default bucket refuses indexes with the option to pass', async () => {
+test('a bucket with siblings refuses indexes with the option to pass', async () => {
   const { cluster } = await open()
   const declare = () => cluster.bucket('orders', { indexes: { byCity: ['city'] } })
   const { message } = await expectRefused(declare, 'option-invalid')
@@ -72,23 +85,21 @@ test('a default bucket refuses indexes with the option to pass', async () => {
 })
 
 test.each(['put', 'putMany'])(
-  'the first %s that adds a sibling by default logs one warning',
+  'the first %s that adds a sibling in an upgraded bucket logs one warning',
   async (call) => {
-    const { cluster, warnings } = await open(call === 'put' ? { dir: temporary() } : {})
+    const { cluster, warnings } = await openUpgraded()
     const put = (name: string, value: number) =>
       call === 'put' ? cluster.bucket(name).put('key', value) : cluster.bucket(name).putMany([['key', value]])
     await put('notes', 1)
     expect(warnings).toEqual([])
     for (const name of ['notes', 'notes', 'others', 'others']) await put(name, 2)
-    expect(warnings).toEqual([
-      expect.stringMatching(/sibling in bucket notes .*conflicts: 'last-write-wins'/),
-    ])
+    expect(warnings).toEqual([expect.stringMatching(/sibling in bucket notes .*makeExact\('notes'\)/)])
     expect((await cluster.bucket('notes').get('key')).values).toEqual([1, 2, 2])
   },
 )
 
 test('writes that add no sibling, or that pass a context, log no warning', async () => {
-  const { cluster, warnings } = await open()
+  const { cluster, warnings } = await openUpgraded()
   const notes = cluster.bucket<number>('notes')
   const { context } = await notes.put('key', 1)
   await notes.put('key', 2, { context })
@@ -109,7 +120,7 @@ test.each([
   ['conflicts for the bucket', {}, { conflicts: 'siblings' }],
   ['a merge function', {}, { merge: Math.max }],
 ] as const)('an application that has passed %s is not warned of siblings', async (_, ofCluster, ofBucket) => {
-  const { cluster, warnings } = await open(ofCluster)
+  const { cluster, warnings } = await openUpgraded(ofCluster)
   cluster.bucket<number>('notes', ofBucket)
   for (const value of [1, 2]) await cluster.bucket('notes').put('key', value)
   expect((await cluster.bucket('notes').get('key')).values).toEqual([1, 2])
@@ -117,7 +128,7 @@ test.each([
 })
 
 test('a put that replaces a counter, map or set logs no warning, and a later sibling still does', async () => {
-  const { cluster, warnings } = await open()
+  const { cluster, warnings } = await openUpgraded()
   const shop = cluster.bucket('shop')
   await shop.counter('stock').add(3)
   await shop.map('ann').put({ city: 'Oslo' })

@@ -1,5 +1,5 @@
-// The first use of a bucket decides whether it keeps siblings. That mode persists whatever `conflicts` option
-// the cluster is later opened with, even if the mode was never recorded.
+// The first write to a bucket decides whether it keeps siblings. That mode persists whatever `conflicts`
+// option the cluster is later opened with, even if the mode was never recorded.
 
 import { mkdirSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -57,7 +57,10 @@ test('a bucket keeps its mode, recorded or not, when the default of the cluster 
     cluster.bucket('shaped', { r: 1 })
   })
   const recorded = JSON.parse(readFileSync(join(dir, 'buckets.json'), 'utf8'))
-  expect([recorded.plain?.conflicts, recorded.shaped]).toEqual([undefined, { r: 1 }])
+  expect([recorded.plain, recorded.shaped]).toEqual([
+    { conflicts: 'siblings' },
+    { conflicts: 'siblings', r: 1 },
+  ])
 
   const said = await life({ dir, ...last }, async (cluster) => {
     expect(await valuesAfterTwoPuts(cluster, 'plain', 'other')).toBe(2)
@@ -103,7 +106,7 @@ test('without buckets.json, the mode is recovered from the stored objects', asyn
 test('a change of mode is logged with the bucket and both modes', async () => {
   const said = await life({}, async (cluster) => {
     cluster.bucket('carts', { conflicts: 'siblings' })
-    cluster.bucket('users', last)
+    await cluster.bucket('users', last).put('k', 'v')
     cluster.bucket('users')
     cluster.bucket('users', { ...last, r: 1 })
     expect(await valuesAfterTwoPuts(cluster, 'visits')).toBe(2)
@@ -111,7 +114,6 @@ test('a change of mode is logged with the bucket and both modes', async () => {
     await cluster.setBucket('users', { conflicts: 'siblings' })
   })
   expect(said).toEqual([
-    expect.stringContaining('added a sibling in bucket visits'),
     "bucket visits changes conflicts from 'siblings' to 'last-write-wins'; reads now return only a key's latest sibling, and its next write drops the older ones",
     "bucket users changes conflicts from 'last-write-wins' to 'siblings'; existing values are kept",
   ])

@@ -26,7 +26,7 @@ export function openAsClient(
   const { system, process } = thread
   const { Cluster } = process.program.library
   const log = (level: string, text: string) => system.note(`${thread.name} ${level}: ${text}`)
-  const options = { ...plan.options, dir: `${system.dir}/data`, log }
+  const options = { conflicts: 'siblings', ...plan.options, dir: `${system.dir}/data`, log } as const
   if (plan.isShared) return Cluster.open({ ...options, shared: usesSocket ? { memory: 'socket' } : true })
   if (thread.id > 0) return Cluster.attach(handles.get(process) as ClusterHandle)
   return Cluster.open(options).then((cluster) => {

@@ -35,7 +35,7 @@ export class SimCatalog {
     readonly timeline: WaitingTimeline,
   ) {
     const options = { dir: 'unused', nodes: world.nodes.size, n: world.copies, log: () => {} }
-    this.buckets = new Buckets(checkClusterOptions(options))
+    this.buckets = new Buckets(checkClusterOptions({ ...options, conflicts: 'siblings' }))
     this.buckets.memberCount = () => remainingNodeCount(world.ring)
     this.changes = this.open()
     world.replicasMax = () => Math.max(this.buckets.replicasMax(), this.changes.replicasMax)
