@@ -19,7 +19,7 @@ async function visit(cluster, visitors) {
 }
 
 if (isMainThread) {
-  const cluster = await Cluster.open({ threads: 3 })
+  const cluster = await Cluster.open()
   const workers = [1, 2, 3].map(() => new Worker(new URL(import.meta.url), { workerData: cluster.handle() }))
   const answers = workers.map((worker) => new Promise((resolve) => worker.once('message', resolve)))
   console.log('In each of four threads, a thousand visitors request a page that takes 200 ms to render.')

@@ -5,7 +5,7 @@
 import { setTimeout as wait } from 'node:timers/promises'
 import { Cluster, RingspunError } from 'ringspun'
 
-const cluster = await Cluster.open({ threads: 3 })
+const cluster = await Cluster.open()
 const carts = cluster.bucket('carts', { conflicts: 'siblings', n: 3, r: 2, w: 2 })
 const merge = (versions) => [...new Set(versions.flat())].sort()
 

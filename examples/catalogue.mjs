@@ -4,7 +4,7 @@
 
 import { Cluster } from 'ringspun'
 
-const cluster = await Cluster.open({ threads: 3 })
+const cluster = await Cluster.open()
 const products = cluster.bucket('products', { conflicts: 'last-write-wins', n: 3, r: 1, w: 3 })
 const count = 20_000
 const edition = (price) => Array.from({ length: count }, (_, i) => [`product ${i}`, { price }])

@@ -5,7 +5,7 @@
 import { setTimeout as wait } from 'node:timers/promises'
 import { Cluster } from 'ringspun'
 
-const cluster = await Cluster.open({ threads: 3 })
+const cluster = await Cluster.open()
 const users = cluster.bucket('users', { conflicts: 'last-write-wins', n: 3, r: 2, w: 2 })
 
 const written = await users.put('ann', { city: 'Oslo' })

@@ -37,7 +37,7 @@ const { connect, jetstream, server, port } = await prepare().catch(({ message })
 
 const openHost = (host) => {
   const home = jetstream({ name: 'shop', host, connect: () => connect({ servers: `127.0.0.1:${port}` }) })
-  return Cluster.open({ dir: join(dir, host), threads: 3, home })
+  return Cluster.open({ dir: join(dir, host), home })
 }
 const hosts = await Promise.all(['oslo', 'rome'].map(openHost))
 const merge = (a, b) => [...new Set([...a, ...b])].sort()

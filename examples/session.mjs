@@ -5,7 +5,7 @@ import { setTimeout as wait } from 'node:timers/promises'
 import { Cluster } from 'ringspun'
 
 const minutes = 60_000
-const cluster = await Cluster.open({ threads: 3 })
+const cluster = await Cluster.open()
 const sessions = cluster.bucket('sessions', {
   conflicts: 'last-write-wins',
   n: 3,

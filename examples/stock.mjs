@@ -9,9 +9,9 @@ import { setTimeout as wait } from 'node:timers/promises'
 import { Cluster, RingspunError } from 'ringspun'
 
 const dir = mkdtempSync(join(tmpdir(), 'ringspun-stock-'))
-const cluster = await Cluster.open({ dir, threads: 3 })
-const stock = cluster.bucket('stock', { exact: true })
-const orders = cluster.bucket('orders', { exact: true })
+const cluster = await Cluster.open({ dir })
+const stock = cluster.bucket('stock')
+const orders = cluster.bucket('orders')
 
 /** Returns the order, or undefined if too few items are left. A second call finds the order of the first. */
 async function sell(product, id, quantity) {

@@ -16,7 +16,7 @@ const merge = (versions) => [...new Set(versions.flat())].sort()
 /** Runs in each worker. `POST /ann?item=milk` adds to a cart, and `GET /ann` returns it. */
 async function serve() {
   // With `shared: true`, the nodes would keep running for a minute after the last worker exits.
-  const cluster = await Cluster.open({ dir, shared: { lingerMs: 1_000 }, threads: 3 })
+  const cluster = await Cluster.open({ dir, shared: { lingerMs: 1_000 } })
   const carts = cluster.bucket('carts', { conflicts: 'siblings' })
   const pages = cluster.cache('pages', { ttl: 60_000 })
   const handlers = {

@@ -23,7 +23,7 @@ await query('CREATE TABLE example_prices AS SELECT generate_series(1, 1000) AS i
 
 async function openHost(host) {
   const home = jetstream({ name: 'example-prices', connect: () => connect({ servers }) })
-  const cluster = await Cluster.open({ dir: join(root, host), threads: 3, home })
+  const cluster = await Cluster.open({ dir: join(root, host), home })
   const prices = cluster.cache('prices', { ttl: 600_000, home: 'all' })
   await cluster.ready()
   return { cluster, prices }

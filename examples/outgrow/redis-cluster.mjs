@@ -12,7 +12,7 @@ if (!url) throw new Error('pass the URL of one server of a Redis Cluster')
 const redis = new RedisCluster([url])
 const prefix = `pages-${randomUUID()}:`
 
-const hosts = [await Cluster.open({ threads: 3 }), await Cluster.open({ threads: 3 })]
+const hosts = [await Cluster.open(), await Cluster.open()]
 const [oslo, rome] = hosts.map((cluster) => {
   const tier = redisTier(redis, { prefix, timeout: 30_000 })
   return cluster.cache('pages', { ttl: 300_000, memory: 2 * 2 ** 20, tier })

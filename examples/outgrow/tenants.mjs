@@ -18,7 +18,6 @@ async function openHost(name) {
   const home = jetstream({ name: `example-${name}`, connect: () => connect({ servers }) })
   const cluster = await Cluster.open({
     dir: mkdtempSync(join(root, name)),
-    threads: 3,
     timeout: 30_000,
     home,
   })

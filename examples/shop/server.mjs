@@ -25,7 +25,6 @@ async function natsHome() {
 
 const cluster = await Cluster.open({
   dir: DATA_DIR,
-  threads: 3,
   home: NATS_URL ? await natsHome() : undefined,
 })
 const home = NATS_URL ? 'all' : 'none'
