@@ -166,7 +166,8 @@ export class JobStore {
             return undefined
           }
         }
-        const how = ttl === undefined ? {} : { expiresAt: expiryAfter(ttl) }
+        // A record that replaces a tombstone must not inherit its expiry.
+        const how = ttl === undefined ? { keepExpiry: false } : { expiresAt: expiryAfter(ttl) }
         const { written, value } = await this.bucket.update(key, changed, how)
         if (refusal === undefined) return written || hasHappened ? (value as T) : undefined
         // Shared memory may show a write that later fails, so an exact read must confirm the refusal.

@@ -210,7 +210,7 @@ export interface Bucket<T, Index extends string = string> extends DataTypes, Ran
    * Reads, modifies and writes a value. `change` receives the current value (or `undefined`), and returns the
    * new value, or `undefined` to leave the key unchanged. It may be async, and is called again if another
    * write intervenes. Nothing is written if it throws or the timeout expires before it returns. After an
-   * indeterminate error, the change may have been applied.
+   * indeterminate error, the change may have been applied. In a bucket without `ttl`, the key keeps its expiry.
    * @example const { written } = await stock.update('lamp', (left = 0) => (left > 0 ? left - 1 : undefined))
    */
   update<Change extends (value: T | undefined) => T | undefined | Promise<T | undefined>>(

@@ -134,6 +134,12 @@ export interface DeleteOptions extends WriteOptions {
 /** Options for `update`. The `timeout` covers all attempts together. */
 export interface UpdateOptions extends Omit<PutOptions, 'context' | 'condition' | 'returnPrevious'> {
   /**
+   * Keeps the key's current expiry. With `false`, the value gets the bucket's `ttl`, or never expires if the
+   * bucket has none. `true` cannot be combined with `ttl` or `expiresAt`.
+   * @defaultValue true, unless the call sets an expiry or the bucket has a `ttl`
+   */
+  readonly keepExpiry?: boolean | undefined
+  /**
    * The maximum number of read-modify-write attempts. After the last one, the update fails with
    * `condition-failed`.
    * @defaultValue 1000

@@ -72,6 +72,23 @@ export function valueChange(value: unknown, options: PutOptions, ttl: Millis, at
   }
 }
 
+/**
+ * Returns the change for an `update` or a transaction. `current` is the expiry of the value that the
+ * application's function received, which stays unless the options or the bucket's `ttl` set another. The
+ * decider cannot keep it, because it finds no expiry if the value expires while the function runs.
+ */
+export function modification(
+  value: unknown,
+  options: PutOptions,
+  ttl: Millis,
+  current: Millis,
+  at?: Millis,
+): WriteIntent {
+  const intent = valueChange(value, options, ttl, at)
+  const setsExpiry = ttl > 0 || options.ttl !== undefined || options.expiresAt !== undefined
+  return (options.keepExpiry ?? !setsExpiry) ? { ...intent, keepExpiry: false, expires: current } : intent
+}
+
 /** Returns the options for one entry of `putMany`. The entry's own expiry, if any, replaces the batch's. */
 export function entryOptions(own: PutOptions | undefined, options: PutOptions): PutOptions {
   if (own === undefined) return options

@@ -24,7 +24,7 @@ import {
   satisfying,
 } from '../arguments/option-checks.js'
 import { ClusterBucket } from '../bucket/bucket.js'
-import { expiryShape, valueChange } from '../bucket/change.js'
+import { expiryShape, modification } from '../bucket/change.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { explainTransaction } from '../requests/explain.js'
 import { keyFailure } from '../requests/failure.js'
@@ -222,13 +222,10 @@ class Update {
     const { ttl } = bucket.identity.checkWritable()
     const { value, expiry } = given instanceof SpecialWrite ? given : { value: given, expiry: noOptions }
     if (expiry === undefined) return undefined
-    const { expires, keepExpiry } = valueChange(value, expiry, ttl, writtenAt)
     const before = valueIn(old)
-    const kept = isLive(before, writtenAt) ? before.expires : 0
-    return {
-      ...encodeValue(value, bucket.codec, this.core.current.valueBytesMax),
-      expires: keepExpiry ? kept : expires,
-    }
+    const current = isLive(before, this.readAt) ? before.expires : 0
+    const { expires } = modification(value, expiry, ttl, current, writtenAt)
+    return { ...encodeValue(value, bucket.codec, this.core.current.valueBytesMax), expires }
   }
 
   private resultOf({ result, versions, tries }: TransactionOutcome): TransactionResult<unknown[]> {

@@ -153,7 +153,9 @@ export class BucketCalls {
         this.facts.covered.set(call, [idOf(old)])
         return workMs ? client.thread.sleep(workMs).then(() => value) : value
       }
-      return (this.merging.get(client) ?? bucket).update(key, change, given(options))
+      // Only a wide plan has puts with a `ttl`, and the checker expects only their own values to expire.
+      const expiry = this.context.plan.isWide ? { keepExpiry: false } : {}
+      return (this.merging.get(client) ?? bucket).update(key, change, given({ ...options, ...expiry }))
     })
   }
 
