@@ -72,6 +72,24 @@ export interface Objects {
    * than any of them.
    */
   readonly mergedBytesMax: number
+  /** The room in the node's store. Undefined if the store is on disk. */
+  readonly room?: Room | undefined
+}
+
+/** The limits of a store that is in memory (runtime/derived/store-usage.ts). */
+export interface Room {
+  /** The bytes that an encoded object of this size takes. */
+  sizeOf(key: Key, objectBytes: number): number
+  /** Returns undefined if the buckets of these keys have room for this many more bytes. */
+  shortageFor(writes: readonly (readonly [key: Key, bytes: number])[]): Shortage | undefined
+}
+
+export interface Shortage {
+  /** The name of the bucket that has no room. */
+  readonly lacksRoom: string
+  /** The limit: the bucket's budget, the memory that buckets share, or that for objects not yet purged. */
+  readonly cause: 'budget' | 'shared' | 'dead'
+  readonly bytesPerNode: number
 }
 
 export interface Partitions {

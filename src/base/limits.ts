@@ -97,6 +97,12 @@ export const limits = {
   transitMsMax: 60_000 as Millis,
   /** How long tombstones and expired values are kept, unless the `reapAfterMs` option changes it. */
   reapAfterMsDefault: 600_000 as Millis,
+  /** How long they are kept in a cluster without a directory, once they take much of its memory. */
+  earlyReapAfterMs: 5_000 as Millis,
+  /** Without a directory, they may take this much of a node, or its `memory` if that is more. */
+  deadBytesMin: 128 * MiB,
+  /** Without a directory, the share of unreserved memory for buckets that neither evict nor have a budget. */
+  storedShareMax: 0.75,
   /** A shorter run reaps at its shutdown, and does not trust its clock alone to say what has expired. */
   shortRunMsMax: 600_000 as Millis,
   /** If the wall clock gains or loses more than this against the monotonic clock, it has been set. */

@@ -114,6 +114,10 @@ export class NodeObjects implements Objects {
     return Math.min(limits.dirtyBytesMax, memory.capacityBytes / 2) - memory.unflushedBytes
   }
 
+  get room(): Objects['room'] {
+    return this.storage.usage
+  }
+
   get objectBytesMax(): number {
     return this.storage.memory.objectBytesMax
   }

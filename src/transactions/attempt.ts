@@ -11,7 +11,8 @@ import type { Key, Millis } from '../base/units.js'
 import { encodeLock, lockCodec, lockIn } from '../core/versions/lock-version.js'
 import type { Context, StoredObject } from '../core/versions/object.js'
 import { encodeObject } from '../core/versions/object-codec.js'
-import type { ExactKeys } from './exact-keys.js'
+import { type ExactKeys, isLive, type Value, valueIn } from './exact-keys.js'
+import { receiptsBucket } from './ports.js'
 import {
   aborted,
   type CommitRecord,
@@ -142,13 +143,29 @@ export class Attempt {
     const { keys, id, deadline, isInDoubt: wasInDoubt } = this
     this.isInDoubt = true
     try {
-      if (await createRecord(keys, id, wanted, deadline)) return wanted
+      if (await createRecord(keys, id, wanted, deadline, this.addsData(wanted.writes))) return wanted
     } catch (error) {
       if (error instanceof RingspunError && error.outcome === 'refused') this.isInDoubt = wasInDoubt
       throw error
     }
     // The record that exists may come from an earlier request of this attempt, whose response was lost.
     return (await readRecord(keys, id, deadline)) ?? aborted
+  }
+
+  /** Whether any bucket grows. The receipt of a transaction that only deletes does not count. */
+  private addsData(writes: Writes): boolean {
+    const wall = this.keys.ports.wall()
+    const sizeOf = (key: Key, value: Value | undefined) =>
+      isLive(value, wall) ? key.length + value.bytes.length : 0
+    const growth = new Map<string, number>()
+    let onlyDeletes = true
+    for (const [key, value] of writes) {
+      const bucket = bucketOf(key)
+      const before = sizeOf(key, valueIn(this.locks.get(key)?.before))
+      growth.set(bucket, (growth.get(bucket) ?? 0) + sizeOf(key, value) - before)
+      onlyDeletes &&= value === undefined || bucket === receiptsBucket
+    }
+    return !onlyDeletes && [...growth.values()].some((bytes) => bytes > 0)
   }
 
   /** Unlocks the keys, unless the outcome is unknown. Never rejects. */

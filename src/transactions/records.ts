@@ -28,6 +28,12 @@ export interface CommitRecord {
 
 export const aborted: CommitRecord = { isCommitted: false, writes: new Map() }
 
+/**
+ * The codec under which a record is stored if it makes no bucket larger, so that a node whose memory is full
+ * accepts it (actors/vnode/room.ts). Readers ignore the codec.
+ */
+export const addsNothingEncoding = 1
+
 const abortedTag = 1
 const committedTag = 2
 const deletion = 255
@@ -79,8 +85,10 @@ export async function createRecord(
   transaction: string,
   record: CommitRecord,
   deadline: Millis,
+  addsData = true,
 ): Promise<boolean> {
-  return (await keys.create(recordKey(transaction), encodeRecord(record), deadline)) !== undefined
+  const value = { encoding: addsData ? 0 : addsNothingEncoding, bytes: encodeRecord(record), expires: 0 }
+  return (await keys.write(recordKey(transaction), value, 'absent', undefined, deadline)) !== undefined
 }
 
 export async function deleteRecord(keys: ExactKeys, transaction: string, deadline: Millis): Promise<void> {

@@ -107,7 +107,7 @@ async function addHeir(
     const value = indexed(queue, { jobId, until, ttl }, true)
     const admission = { key, version, value, copies: 'job' } as const
     const stored = staged(queue, newJob(queue, { ...heir, id: jobId }), { admission })
-    if (await queue.store.insert(queue.jobKey(jobId), stored)) {
+    if (await queue.store.insert(queue.jobKey(jobId), stored, { isForRunningJob: true })) {
       await commitStaged(queue, stored)
       return true
     }

@@ -89,7 +89,7 @@ async function rewrite(queue: JobQueue, stored: StoredJob, next: (head: LogHead)
         rows: group,
         born: token,
       }
-      await store.insert(part.key, record)
+      await store.insert(part.key, record, { isForRunningJob: true })
       return part
     })
     const parts = [...(wanted.parts ?? []), ...sealed]

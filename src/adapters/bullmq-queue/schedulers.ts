@@ -125,7 +125,7 @@ async function plan(
   const steps = { admission, ...(replaced && replaced.job.id !== id && { replaces: replacing(replaced) }) }
   const stored = staged(queue, { ...occupant, ...job, born: (occupant ?? job).born }, steps)
   const isStaged = await (occupant === undefined
-    ? store.insert(queue.jobKey(id), stored)
+    ? store.insert(queue.jobKey(id), stored, { isForRunningJob: true })
     : store.swap(queue.jobKey(id), versionOf(occupant), stored))
   return isStaged && (await commitStaged(queue, stored)) ? job : undefined
 }

@@ -176,12 +176,15 @@ export class JobStore {
     }, patience)
   }
 
-  /** Writes a value under a free key. Returns false if the key is taken. */
-  insert(key: string, value: { readonly born: string }): Promise<boolean> {
+  /**
+   * Writes a value under a free key. Returns false if the key is taken. When memory is full, the nodes refuse
+   * only the condition 'absent' (actors/vnode/room.ts), so a write that a running job needs avoids it.
+   */
+  insert(key: string, value: { readonly born: string }, { isForRunningJob = false } = {}): Promise<boolean> {
     const { born } = value
     const stored = storable(value)
     return this.persist(async (isRepeated) => {
-      for (let how: object = { condition: 'absent' }; ; ) {
+      for (let how: object = { condition: isForRunningJob ? 'unchanged' : 'absent' }; ; ) {
         try {
           await this.bucket.put(key, stored, how)
           return true

@@ -94,8 +94,9 @@ export interface BucketProperties {
   readonly dw: number
   /**
    * What a durable write survives. With `'memory'`, nothing is written to disk, and the bucket's data is lost
-   * when the process exits. A bucket that becomes durable keeps its values.
-   * @defaultValue 'disk' with a data directory, otherwise 'memory'
+   * when the process exits. Passing `'memory'` also lets the bucket evict values when memory is full. A
+   * bucket that becomes durable keeps its values.
+   * @defaultValue 'disk' with a data directory; without one, values stay in memory and are not evicted
    */
   readonly durability: Durability
   /**
@@ -115,8 +116,9 @@ export interface BucketProperties {
   /**
    * The bucket's memory budget in bytes across all nodes, at least 1 MiB. It counts the key, the value and
    * the overhead of every replica. The bucket evicts its own values to stay within the budget, and never
-   * takes memory from another bucket. All budgets together can reserve three quarters of the nodes' memory.
-   * With 0, the bucket shares the unreserved memory.
+   * takes memory from another bucket. Values on disk stay readable. Without `dir`, an exact bucket instead
+   * refuses further writes with `memory-full`. All budgets together can reserve three quarters of the nodes'
+   * memory. With 0, the bucket shares the unreserved memory.
    * @defaultValue 0
    */
   readonly memory?: number
@@ -210,7 +212,8 @@ export interface Bucket<T, Index extends string = string> extends DataTypes, Ran
    * Reads, modifies and writes a value. `change` receives the current value (or `undefined`), and returns the
    * new value, or `undefined` to leave the key unchanged. It may be async, and is called again if another
    * write intervenes. Nothing is written if it throws or the timeout expires before it returns. After an
-   * indeterminate error, the change may have been applied. In a bucket without `ttl`, the key keeps its expiry.
+   * indeterminate error, the change may have been applied. In a bucket without `ttl`, the key keeps its
+   * expiry.
    * @example const { written } = await stock.update('lamp', (left = 0) => (left > 0 ? left - 1 : undefined))
    */
   update<Change extends (value: T | undefined) => T | undefined | Promise<T | undefined>>(
@@ -348,7 +351,7 @@ export interface ClusterOptions extends Partial<Omit<BucketProperties, 'exact' |
   readonly store?: 'rocksdb' | 'sqlite'
   /**
    * The memory for stored objects on each node, in bytes, from 4 MiB to 4,095 MiB. Raise it to serve more
-   * keys from memory.
+   * keys from memory. Without `dir`, it also limits what the buckets can hold.
    * @defaultValue 256 MiB, or less if the nodes would take over half of the machine's or container's memory
    */
   readonly memory?: number
@@ -365,7 +368,8 @@ export interface ClusterOptions extends Partial<Omit<BucketProperties, 'exact' |
   readonly decodedBytesMax?: number
   /**
    * How long a deleted or expired key leaves a tombstone, in milliseconds, up to one year. 0 keeps tombstones
-   * forever. A tombstone is always kept until no replica can bring the old value back.
+   * forever. A tombstone is always kept until no replica can bring the old value back. Without `dir`,
+   * tombstones and expired values are purged sooner if they take much memory.
    * @defaultValue 600000 (10 minutes)
    */
   readonly reapAfterMs?: Millis

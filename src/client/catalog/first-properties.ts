@@ -40,10 +40,13 @@ export function firstProperties(settings: ClusterSettings, nodes: number, name: 
   if (effective.exact && effective.home !== 'all') return effective
   // The bucket follows later changes of the cluster's defaults, unless they are another program's.
   const inherited = defaultsOf({ ...fitDefaults(settings.defaults, given), ...given })
-  const isInherited = Object.entries(inherited).every(
-    ([option, value]) => option === 'conflicts' || value === effective[option as keyof BucketProperties],
+  // Without a directory, a stored durability would count as a request to evict.
+  const { durability, ...others } = defaultsOf(effective)
+  const wanted: Given = settings.dir === undefined ? others : { ...others, durability }
+  const isInherited = Object.entries(wanted).every(
+    ([option, value]) => option === 'conflicts' || value === inherited[option as keyof typeof inherited],
   )
-  return isInherited ? given : { ...defaultsOf(effective), ...given }
+  return isInherited ? given : { ...wanted, ...given }
 }
 
 /** Redis has one value per key, so the cluster's `conflicts` does not give its databases siblings. */

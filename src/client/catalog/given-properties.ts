@@ -73,8 +73,18 @@ export function resolveProperties(settings: ClusterSettings, name: string, given
     const reason = `bucket ${name} cannot have a home, because it holds the queues or locks of one host: for queues across hosts, use BullMQ with Redis, and for locks, pass home: 'all' to cluster.lock`
     throw new RingspunError('option-invalid', reason, { option: 'home' })
   }
+  const checked = checkProperties(given, base, limits.nodesMax, diskless)
   // The object is frozen because callers receive it, and modifying it would affect later requests.
-  return Object.freeze(checkProperties(given, base, limits.nodesMax, diskless))
+  return Object.freeze(isKeptInMemory(settings, name, given) ? { ...checked, durability: 'os' } : checked)
+}
+
+/**
+ * Whether the cluster has no directory, and nothing asks for the bucket to evict. Like an exact bucket, it
+ * then uses the nodes' stores, which are in memory.
+ */
+function isKeptInMemory(settings: ClusterSettings, name: string, given: Given): boolean {
+  const durability = given.durability ?? settings.passed?.durability
+  return settings.dir === undefined && durability === undefined && !given.memory && !isCacheBucket(name)
 }
 
 /** Whether the application can change the bucket's n. */

@@ -14,6 +14,7 @@ import type { ClientMessage, Message } from '../../core/protocol/envelope.js'
 import type { Put } from '../../core/protocol/write.js'
 import { isLocked } from '../../core/versions/lock-version.js'
 import { now } from '../../runtime/threads/clock.js'
+import { recordsBucket } from '../../transactions/ports.js'
 import { userKey } from '../arguments/keys.js'
 import type { Deadline } from './window/deadline.js'
 
@@ -67,6 +68,9 @@ export function keyFailure(
 ): RingspunError {
   const notes = notesOf(details)
   if (verb !== 'get') notes.push(errorTable[code]?.outcome === 'refused' ? 'no effect' : 'may have happened')
+  // The key of a commit record would mean nothing to a user.
+  if (code === 'memory-full' && bucketOf(internalKey) === recordsBucket)
+    return new RingspunError(code, reason, { ...details, bucket: details['lacksRoom'] })
   const [bucket, key] = [bucketOf(internalKey), userKey(internalKey).toString()]
   const what = `${verb} ${JSON.stringify(key.slice(0, shownMax))} in ${bucket}`
   // In Node.js 20, adding properties after a spread takes longer than creating the error.
@@ -113,7 +117,16 @@ export function rejectedWithStack(createError: () => unknown): Promise<never> {
 }
 
 /** The details that the reason already describes, and that are not listed again. */
-const wordedDetails: readonly string[] = ['exists', 'changed', 'cleared', 'refused', 'number', 'shed']
+const wordedDetails: readonly string[] = [
+  'exists',
+  'changed',
+  'cleared',
+  'refused',
+  'number',
+  'shed',
+  'lacksRoom',
+  'cause',
+]
 
 /** Why an operation on a counter, map or set was refused. `number` is the value of the key or field. */
 const refusals: Readonly<Record<string, (number: unknown) => string>> = {
@@ -126,7 +139,17 @@ const refusals: Readonly<Record<string, (number: unknown) => string>> = {
     `the number is ${String(number)}, and the result would be below min or above max`,
 }
 
-function reasonOf(code: ErrorCode, { exists, changed, cleared, refused, number }: ErrorDetails): string {
+/** Which limit of a cluster without a directory has been reached (actors/storage.ts). */
+const shortages: Readonly<Record<string, (bucket: unknown) => string>> = {
+  budget: (bucket) => `bucket ${String(bucket)} has used up its \`memory\` budget, and does not evict`,
+  shared: (bucket) => `the cluster's memory is full, and bucket ${String(bucket)} does not evict`,
+  dead: () => "the cluster's memory is full of deleted and expired values that have not been purged yet",
+}
+
+function reasonOf(code: ErrorCode, details: ErrorDetails): string {
+  const { exists, changed, cleared, refused, number, cause, lacksRoom } = details
+  const shortage = code === 'memory-full' ? shortages[String(cause)] : undefined
+  if (shortage !== undefined) return shortage(lacksRoom)
   const refusal = refusals[String(refused)]
   if (refusal !== undefined) return refusal(number)
   if (cleared === true) return 'the bucket was cleared or dropped during the request'

@@ -32,7 +32,7 @@ export interface TransactionWrite<T> {
 export interface TransactionWrites {
   /** Deletes the key. */
   readonly remove: () => TransactionWrite<never>
-  /** Writes a value with one of the expiry options of `put`, instead of the bucket's `ttl` or the key's expiry. */
+  /** Writes a value with an expiry option of `update`, instead of the bucket's `ttl` or the key's expiry. */
   readonly expiring: <T>(
     value: T,
     expiry: { readonly ttl?: Millis; readonly expiresAt?: Millis; readonly keepExpiry?: boolean },

@@ -1,6 +1,6 @@
 // The one place through which a change to an object reaches everything that a node derives from its objects:
 // the hash trees, the statistics, the indexes, the shadowed values, the expiries of siblings, the sizes of
-// caches and the derived rows. Hints have none.
+// caches and of an in-memory store, and the derived rows. Hints have none.
 //
 // Invariant: each method is called before the object buffer changes, because `before` points into it.
 
@@ -29,12 +29,13 @@ export class DerivedData {
     after: Uint8Array | undefined,
     now: Millis,
   ): RowSignature {
-    const { trees, derived, shadowed } = this.storage
+    const { trees, derived, shadowed, usage } = this.storage
     const stored = trees.update(hash, before, after, now)
     this.keyStats.update(partition, key, hash, before, after, stored, trees.signatureAfter)
     this.indexes.update(key, hash, before, after)
     this.siblingExpiries.note(key, after)
     derived.caches.objectChanged(partition, key, hash, before, after)
+    usage?.objectChanged(key, before, after)
     if (before !== undefined) {
       derived.replacing(key, hash, before)
       derived.shrunk.noteChange(key, hash, before, after)

@@ -36,14 +36,18 @@ import {
 import { fitWriteBuffer } from '../../storage/rocksdb/preallocation.js'
 import { includesAll } from '../../storage/row-ranges.js'
 import type { ReaderOptions } from '../../storage/salvage/store-reader.js'
-import { isCorruption, isDiskFull, type Store, StoreCorruption } from '../../storage/store.js'
+import { isCorruption, isDiskFull, type Store, StoreCorruption, untilDone } from '../../storage/store.js'
 import type { BucketMode } from '../background/bucket-modes.js'
+import { StoreUsage } from '../derived/store-usage.js'
 import type { IncarnationInfo, NodeStorage } from '../ports.js'
 import { RowCopy, type RowSource } from '../repair/copy-rows.js'
 import { coverageOf } from '../repair/coverage.js'
 import { pendingRepairOf, sourcesToRead } from '../repair/ledger.js'
 import { asOutdated, type Survey } from '../repair/survey.js'
 import { adoptMemory, type NotRecovered, type Recovered, recover } from '../restart/recover.js'
+import { restoreUsage } from '../restart/restore-usage.js'
+import { Generations } from '../shared/generations.js'
+import { StatusTable } from '../shared/status-table.js'
 import { staggered } from '../stagger.js'
 import { now, setTimeout, nodeWall as wall } from './clock.js'
 import type { OpenReport, StartFacts } from './control.js'
@@ -366,6 +370,7 @@ export class NodeData {
       highWater,
       logged,
       full,
+      usage: task.dir === undefined ? await this.measure(store) : undefined,
       ...found,
     }
     return {
@@ -375,6 +380,20 @@ export class NodeData {
       discardedCopies,
       modes: task.findsBuckets ? await readModes({ store, memory, ring }, task.findsBuckets) : [],
     }
+  }
+
+  private async measure(store: Store): Promise<StoreUsage> {
+    const { memory, ring } = this
+    const { shared, node } = this.task
+    const status = new StatusTable(shared.status, shared.counters)
+    memory.limits.preferStored()
+    const usage = new StoreUsage(memory.limits, memory.capacityBytes, {
+      wall,
+      generations: new Generations(shared.generations),
+      publish: (isNearlyFull) => status.setNearlyFull(node, isNearlyFull),
+    })
+    await untilDone((done) => restoreUsage(usage, { memory, store }, ring, done))
+    return usage
   }
 
   /**

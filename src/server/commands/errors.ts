@@ -22,6 +22,7 @@ const prefixes: Partial<Record<ErrorCode, string>> = {
   unreadable: 'UNAVAILABLE',
   draining: 'UNAVAILABLE',
   closed: 'UNAVAILABLE',
+  'memory-full': 'OOM',
   overloaded: 'OVERLOADED',
   expired: 'OVERLOADED',
   recovering: 'LOADING',

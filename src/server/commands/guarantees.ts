@@ -17,5 +17,5 @@ export function guaranteesOf({ server, database }: Session): Guarantees {
   const { durability, dw } = propertiesOfDatabase(server.cluster, database)
   if (durability === 'memory') return { eviction: 'allkeys-lru', isLogged: false, fsync: 'no' }
   const fsync = durability === 'os' ? 'no' : dw === 0 ? 'everysec' : 'always'
-  return { eviction: 'noeviction', isLogged: true, fsync }
+  return { eviction: 'noeviction', isLogged: server.cluster.options.dir !== undefined, fsync }
 }

@@ -35,6 +35,29 @@ export class BucketLimits {
     return overdue
   }
 
+  /** Returns a bucket's limit in bytes, or 0 if it has none. */
+  budgetOf(bucket: string): number {
+    const { pools } = this.entries
+    const pool = pools.named(bucket)
+    return pool === 0 ? 0 : pools.limitUnits(pool) * 8
+  }
+
+  /** The sum of all buckets' limits. */
+  get reservedBytes(): number {
+    return this.entries.pools.reservedUnits * 8
+  }
+
+  /** What the buckets without a limit may keep in a store that is in memory. */
+  get storedBytesMax(): number {
+    const { pools } = this.entries
+    return pools.limitUnits(pools.stored) * 8
+  }
+
+  /** Makes the objects of those buckets displace volatile ones, up to `storedBytesMax`. */
+  preferStored(): void {
+    this.entries.pools.hasStored = true
+  }
+
   isLimited(key: Key): boolean {
     return this.entries.poolFor(key) > 0
   }

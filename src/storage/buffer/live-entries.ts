@@ -184,8 +184,10 @@ export class LiveEntries {
    * The pool that this object goes to. A tombstone is kept apart if it has one replica, and its bucket has a
    * limit or is a memory-only cache. Evicting it then cannot make another replica's value return.
    */
-  poolForValue(key: Key, value: Uint8Array): number {
+  poolForValue(key: Key, value: Uint8Array, isVolatile: boolean): number {
     const pool = this.poolFor(key)
+    if (pool === 0 && !isVolatile && this.pools.hasStored && key.charCodeAt(0) !== hintByte)
+      return this.pools.stored
     if (!isLoneTombstone(value, 0, value.length)) return pool
     return pool > 0 || (isOfCache(key) && isVolatileEncoded(value)) ? this.pools.tombstones : pool
   }

@@ -85,7 +85,7 @@ export class ObjectBuffer extends UnflushedEntries {
     return this.arena.liveUnits * 8
   }
 
-  /** The part of `liveBytes` that is in pool 0, which the buckets without a limit share. */
+  /** The part of `liveBytes` that belongs to the buckets without a limit. */
   get sharedBytes(): number {
     return this.liveBytes - this.pools.units * 8
   }
@@ -156,7 +156,7 @@ export class ObjectBuffer extends UnflushedEntries {
     const units = entryUnits(key.length, value.length)
     if (units > arena.segmentUnits) return this.putLarge(key, hash, value, state, stored, units)
     let slot = this.findSlot(key, hash)
-    const queue = this.queueFor(slot, key, hash, value)
+    const queue = this.queueFor(slot, key, hash, value, state === 'volatile')
     if (!arena.hasRoom(units, queue) || (slot < 0 && this.objects >= index.objectsMax)) {
       const own = value.buffer === this.memory ? Buffer.from(value) : value
       // Making room may evict the current entry, and with it the signature of the row.
@@ -183,15 +183,17 @@ export class ObjectBuffer extends UnflushedEntries {
     return slot
   }
 
-  private queueFor(slot: number, key: Key, hash: number, value: Uint8Array): Queue {
+  private queueFor(slot: number, key: Key, hash: number, value: Uint8Array, isVolatile: boolean): Queue {
     if (slot < 0) {
-      const pool = this.poolForValue(key, value)
+      const pool = this.poolForValue(key, value, isVolatile)
       return pool * 2 + (this.wasEvicted(hash, pool) ? mainQueue : smallQueue)
     }
     const queue = this.arena.queueOf(this.index.unit(slot))
-    if (poolOf(queue) !== this.pools.tombstones && !isLoneTombstone(value, 0, value.length)) return queue
+    const { stored, hasStored } = this.pools
+    const mayMove = poolOf(queue) >= stored || (hasStored && !isVolatile)
+    if (!mayMove && !isLoneTombstone(value, 0, value.length)) return queue
     // A key that is deleted and written again keeps the queue that it has earned.
-    return this.poolForValue(key, value) * 2 + (isSmall(queue) ? smallQueue : mainQueue)
+    return this.poolForValue(key, value, isVolatile) * 2 + (isSmall(queue) ? smallQueue : mainQueue)
   }
 
   /** Makes room for an entry that fits in one segment. */
@@ -217,15 +219,15 @@ export class ObjectBuffer extends UnflushedEntries {
     this.markWritten()
     const own = value.buffer === this.memory ? Buffer.from(value) : value
     const row = this.staleRow(key, hash) ?? stored
-    const unit = this.replace(key, () => this.makeExtentFor(key, hash, units))
+    const pool = this.poolForValue(key, own, state === 'volatile')
+    const unit = this.replace(key, () => this.makeExtentFor(key, hash, units, pool))
     if (unit === 0) return false
     const room = { slot: this.index.find(key, hash), unit, units, queue: undefined }
     return this.writeEntry(room, key, hash, own, state, row)
   }
 
   /** Returns the unit of a new extent for a large entry, or 0 if there is no room. */
-  private makeExtentFor(key: Key, hash: number, units: number): number {
-    const pool = this.poolFor(key)
+  private makeExtentFor(key: Key, hash: number, units: number, pool: number): number {
     if (pool > 0) trim(this, pool, this.arena.footprint(units))
     return this.findSlot(key, hash) >= 0 || makeSlot(this) ? makeExtent(this, units, pool * 2) : 0
   }

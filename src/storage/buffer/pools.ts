@@ -5,12 +5,16 @@
 // The last pool holds the tombstones of caches (`LiveEntries.poolForValue`). They must outlast the late
 // writes of their keys, but would push out live entries if they counted toward a cache's limit.
 //
+// On a node without a directory, the pool before it holds the objects that have or need a row, of all buckets
+// without a limit. Pool 0 gives up its space first, so these objects displace caches, and never the reverse.
+//
 // Every pool except 0 has a record in shared memory with the bucket's name, limit and usage. The node writes
 // it, every thread reads it, and the node's next incarnation inherits it. Invariant: a record that has a name
 // also has its limit.
 
 import { latin1Slice, latin1Write } from '../../base/bytes.js'
 import { bucketOf } from '../../base/internal-key.js'
+import { limits } from '../../base/limits.js'
 import type { Key } from '../../base/units.js'
 import { Ghosts } from './ghosts.js'
 import { geometryOf, headerWord, poolRecordWords, poolsWord } from './layout.js'
@@ -42,9 +46,15 @@ export interface PoolUse {
 export const emptyPool: PoolUse = { objects: 0, bytes: 0, evictions: 0 }
 
 export class Pools {
-  /** The number of pools in use, excluding pool 0 and `tombstones`. */
+  /** The number of pools in use, excluding pool 0, `stored` and `tombstones`. */
   size = 0
+  /** The sum of their limits. */
+  reservedUnits = 0
+  readonly stored: number
   readonly tombstones: number
+  /** Whether objects go to `stored`. */
+  hasStored = false
+  private readonly capacityUnits: number
   private readonly rows: number
   private readonly byName = new Map<string, number>()
   /**
@@ -63,14 +73,16 @@ export class Pools {
     { pools, segments, segmentUnits }: Geometry,
   ) {
     this.rows = pools
+    this.stored = pools - 1
     this.tombstones = pools
-    words[recordOf(pools) + poolWord.limitUnits] = segments * segmentUnits * tombstoneShare
+    this.capacityUnits = segments * segmentUnits
+    words[recordOf(pools) + poolWord.limitUnits] = this.capacityUnits * tombstoneShare
     this.queueUnits = new Int32Array((pools + 1) * 2)
     for (let pool = 1; pool <= pools; pool++) {
       const name = nameAt(words, bytes, recordOf(pool))
       if (name !== '') this.byName.set(name, pool)
     }
-    this.size = this.byName.size
+    this.changed()
   }
 
   /** Returns the pool of a key's bucket. A hint has no bucket, as it must stay until its owner has it. */
@@ -97,16 +109,17 @@ export class Pools {
     const { words, bytes } = this
     let pool = this.named(name)
     const isNew = pool === 0
-    for (pool ||= 1; isNew && pool < this.tombstones && words[recordOf(pool)] !== 0; ) pool++
-    if (pool === this.tombstones) return false
+    for (pool ||= 1; isNew && pool < this.stored && words[recordOf(pool)] !== 0; ) pool++
+    if (pool === this.stored) return false
     const record = recordOf(pool)
     words[record + poolWord.limitUnits] = Math.floor(limitBytes / 8)
     this.ghosts[pool] = undefined
-    if (!isNew) return true
-    words[record + poolWord.evictions] = 0
-    latin1Write(bytes, name, (record + poolWord.name) * 4)
-    Atomics.store(words, record + poolWord.nameLength, name.length)
-    this.byName.set(name, pool)
+    if (isNew) {
+      words[record + poolWord.evictions] = 0
+      latin1Write(bytes, name, (record + poolWord.name) * 4)
+      Atomics.store(words, record + poolWord.nameLength, name.length)
+      this.byName.set(name, pool)
+    }
     this.changed()
     return true
   }
@@ -122,13 +135,17 @@ export class Pools {
 
   private changed(): void {
     this.size = this.byName.size
+    this.reservedUnits = [...this.byName.values()].reduce((sum, pool) => sum + this.limitUnits(pool), 0)
+    this.words[recordOf(this.stored) + poolWord.limitUnits] = Math.floor(
+      (this.capacityUnits - this.reservedUnits) * limits.storedShareMax,
+    )
     this.lastPrefix = '\0'
     this.lastPool = 0
   }
 
-  /** True for pool 0, for `tombstones`, and for a pool that belongs to a bucket. */
+  /** True for pool 0, for `stored` and `tombstones`, and for a pool that belongs to a bucket. */
   isUsed(pool: number): boolean {
-    return pool === 0 || pool === this.tombstones || (pool < this.rows && this.words[recordOf(pool)] !== 0)
+    return pool === 0 || (pool <= this.rows && (pool >= this.stored || this.words[recordOf(pool)] !== 0))
   }
 
   // -- counts -------------------------------------------------------------------------------------------
@@ -169,9 +186,9 @@ export class Pools {
     return this.queueUnits[queue] as number
   }
 
-  /** The live units of all pools except 0. */
+  /** The live units of all pools except 0 and `stored`. */
   get units(): number {
-    return this.queueUnits.reduce((sum, units) => sum + units, 0)
+    return this.queueUnits.reduce((sum, units, queue) => (queue >>> 1 === this.stored ? sum : sum + units), 0)
   }
 
   private charge(pool: number): number {

@@ -215,7 +215,11 @@ export function settlePools(entries: LiveEntries, slot: number): void {
   const { arena, index } = entries
   const unit = index.unit(slot)
   const key = entries.key(unit)
-  const pool = entries.poolForValue(key, entries.value(unit, key.length))
+  const pool = entries.poolForValue(
+    key,
+    entries.value(unit, key.length),
+    (entries.state(unit) & entryState.volatile) !== 0,
+  )
   const old = arena.queueOf(unit)
   if (poolOf(old) !== pool) {
     const queue = pool * 2 + mainQueue
