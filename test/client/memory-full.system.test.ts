@@ -132,12 +132,15 @@ test("an exact bucket's budget limits its writes, and no other bucket takes that
 
 test('restarted nodes know how full they are', async () => {
   const cluster = await open()
-  const bucket = cluster.bucket<Buffer>('orders', modes.latest)
-  // The expired values make the nodes move some of the live ones out of their object buffers.
+  const bucket = cluster.bucket<Buffer>('orders', modes.exact)
   const keys = await fill(bucket)
-  await bucket.deleteMany(keys.splice(0, 100))
-  await flood((key) => bucket.put(key, page, { expiresAt: Date.now() - 1_000 }))
-  keys.push(...(await fill(bucket, 'later')))
+  // A brief budget moves most keys out of the object buffers.
+  await cluster.admin.flush()
+  await cluster.setBucket('orders', { memory: 2 ** 20 })
+  await expect
+    .poll(() => keys.some((key) => bucket.getSync(key) === undefined), { timeout: 30_000 })
+    .toBe(true)
+  await cluster.setBucket('orders', { memory: 0 })
   for (const { node, generation } of cluster.status().nodes) {
     cluster.faults.kill(node)
     const isBack = () =>

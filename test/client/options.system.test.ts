@@ -181,7 +181,7 @@ describe('buckets', () => {
       r: 2,
       w: 2,
       dw: 0,
-      durability: 'memory',
+      durability: 'os',
       clockEntries: 10,
       ttl: 0,
     })

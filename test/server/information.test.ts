@@ -17,8 +17,17 @@ describe('the eviction and fsync settings reflect the selected database', () => 
     [{ durability: 'os', dw: 1 }, 'yes', 'no', 'noeviction'],
     [{ durability: 'memory', dw: 0 }, 'no', 'no', 'allkeys-lru'],
   ]
+  test('without a directory, a database that does not evict reports no log', async () => {
+    const { server, cluster } = await startServer()
+    await cluster.setBucket('default', { durability: 'os' })
+    const client = await Client.open(server)
+    expect(await setting(client, 'appendonly')).toBe('no')
+    expect(await setting(client, 'maxmemory-policy')).toBe('noeviction')
+  })
+
   test.each(table)('%j', async (properties, appendonly, appendfsync, policy) => {
     const { server, cluster } = await startServer()
+    Object.assign(cluster.options, { dir: 'data' })
     await cluster.setBucket('default', properties)
     const client = await Client.open(server)
     expect(await setting(client, 'appendonly')).toBe(appendonly)

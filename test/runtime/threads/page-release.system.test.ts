@@ -31,7 +31,7 @@ onLinux(
   { timeout: 90_000 },
   async () => {
     const cluster = await openCluster({ nodes: 1, n: 1, memory: 128 * MiB })
-    const bucket = cluster.bucket('b', { conflicts: 'last-write-wins' })
+    const bucket = cluster.bucket('b', { conflicts: 'last-write-wins', durability: 'memory' })
     const patient = { timeout: 60_000 }
     const value = Buffer.alloc(16_000, 0xab)
     const keys = Array.from({ length: 1_600 }, (_, at) => `k${at}`)

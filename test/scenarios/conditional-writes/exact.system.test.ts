@@ -128,12 +128,19 @@ it('an exact bucket without a directory evicts nothing, and survives the restart
   expect(() => cluster.bucket('durable', { exact: true, durability: 'disk' })).toThrow('set the option dir')
   const bucket = cluster.bucket<string>('stock', { exact: true })
   const patient = { timeout: 30_000 }
-  const keys = Array.from({ length: 600 }, (_, at) => `key ${at}`)
+  const keys = Array.from({ length: 250 }, (_, at) => `key ${at}`)
   const padded = (key: string) => key.padEnd(10_000, '.')
   const forEachKey = async (act: (key: string) => Promise<unknown>) => {
     for (let at = 0; at < keys.length; at += 20) await Promise.all(keys.slice(at, at + 20).map(act))
   }
   await forEachKey((key) => bucket.put(key, padded(key), patient))
+  // A brief budget moves most keys out of the object buffers.
+  await cluster.admin.flush()
+  await cluster.setBucket('stock', { memory: 2 ** 20 })
+  await expect
+    .poll(() => keys.some((key) => bucket.getSync(key) === undefined), { timeout: 30_000 })
+    .toBe(true)
+  await cluster.setBucket('stock', { memory: 0 })
   for (const node of [1, 2, 3]) {
     cluster.faults.kill(node)
     const restarted = { generation: 2, state: 'up', complete: true }
