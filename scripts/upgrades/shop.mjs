@@ -29,6 +29,19 @@ async function idsIn(bucket) {
   return ids
 }
 
+const idsPerBucket = 100
+const notesOf = (id) => cluster.bucket(`notes-${Math.floor(id / idsPerBucket)}`)
+
+async function notesUpTo(lastId) {
+  const found = []
+  for (let first = 0; first <= lastId; first += idsPerBucket) {
+    const ids = Array.from({ length: idsPerBucket }, (_, at) => first + at)
+    const results = await notesOf(first).getMany(ids.map(String), waits)
+    found.push(...ids.filter((_, at) => results[at].value))
+  }
+  return found
+}
+
 const actions = {
   page: (id) => pages.getOrSet(`page ${id % 50}`, () => id % 50),
   /** Most calls get a stored failure, which a worker of the other release may have written. */
@@ -42,6 +55,8 @@ const actions = {
     return pages.getOrSet(`user ${id % 3}`, fail, { tags: ['users'] }).catch(describe)
   },
   order: async (id) => void (await orders.put(String(id), true, waits)),
+  /** Workers of both releases create these buckets, which the releases give different modes. */
+  note: async (id) => void (await notesOf(id).put(String(id), true, waits)),
   job: async (id) => void (await queue.add('mail', { id })),
   counter: async () => void (await visits.counter('count').add(1, waits)),
   /** The map and the set also get a negative ID, which must be gone again. */
@@ -77,10 +92,11 @@ const actions = {
     }
     return cluster.lock('counter', increment, { ...waits, ttl: timeout })
   },
-  async stored() {
+  async stored(lastId) {
     const [transfer, lock] = (await totals.getMany(['transfers', 'locks'], waits)).map(({ value }) => value)
     return {
       order: await idsIn(orders),
+      note: await notesUpTo(lastId),
       job: await idsIn(jobs),
       transfer,
       lock,

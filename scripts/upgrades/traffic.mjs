@@ -9,6 +9,7 @@ const pausesMs = {
   page: 40,
   missing: 60,
   order: 60,
+  note: 100,
   transfer: 100,
   sum: 150,
   lock: 150,
@@ -90,7 +91,7 @@ export class Traffic {
 
   /** Returns what is wrong with the stored data. Jobs may still be running. */
   async losses() {
-    const { result: stored, error } = await this.ask('stored')
+    const { result: stored, error } = await this.ask('stored', this.requests)
     if (error !== undefined) return [error.message]
     return Object.entries(stored).flatMap(([action, found]) => {
       const ids = this.#acknowledged[action]

@@ -26,7 +26,10 @@ export function openAsClient(
   const { system, process } = thread
   const { Cluster } = process.program.library
   const log = (level: string, text: string) => system.note(`${thread.name} ${level}: ${text}`)
-  const options = { conflicts: 'siblings', ...plan.options, dir: `${system.dir}/data`, log } as const
+  // These two workloads open their bucket without naming its mode.
+  const hasSiblings = plan.workloads.some((name) => name === 'siblings' || name === 'changing-bucket')
+  const mode = hasSiblings && ({ conflicts: 'siblings' } as const)
+  const options = { ...mode, ...plan.options, dir: `${system.dir}/data`, log }
   if (plan.isShared) return Cluster.open({ ...options, shared: usesSocket ? { memory: 'socket' } : true })
   if (thread.id > 0) return Cluster.attach(handles.get(process) as ClusterHandle)
   return Cluster.open(options).then((cluster) => {

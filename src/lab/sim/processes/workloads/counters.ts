@@ -2,7 +2,14 @@
 // increments that had returned before it, and none that had not started.
 
 import type { Call, Client } from '../history.js'
-import { type Action, readAll, type Step, type Workload, type WorkloadContext } from './workload.js'
+import {
+  type Action,
+  exactOptions,
+  readAll,
+  type Step,
+  type Workload,
+  type WorkloadContext,
+} from './workload.js'
 
 export class CounterWorkload implements Workload {
   readonly settings = {}
@@ -14,7 +21,7 @@ export class CounterWorkload implements Workload {
   private call({ client, key }: Step, name: 'get' | 'add'): Promise<Call> {
     const { history, space } = this.context
     return history.record(client, { space, name, key }, async () => {
-      const counter = client.cluster.bucket(space, { exact: true }).counter(key)
+      const counter = client.cluster.bucket(space, exactOptions(client)).counter(key)
       return [(await counter[name]()) ?? 0]
     })
   }

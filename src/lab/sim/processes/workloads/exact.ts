@@ -6,6 +6,7 @@ import { type Call, type Client, nothing } from '../history.js'
 import {
   type Action,
   chooseActions,
+  exactOptions,
   readAll,
   type Step,
   type Workload,
@@ -46,7 +47,7 @@ export class ExactWorkload implements Workload {
   }
 
   private bucketOf(client: Client): Bucket<number> {
-    return client.cluster.bucket<number>(this.context.space, { exact: true })
+    return client.cluster.bucket<number>(this.context.space, exactOptions(client))
   }
 
   readonly read: Action = (step) => this.get(this.renamed(step))

@@ -12,6 +12,7 @@ import {
   anyKey,
   burstPrefix,
   chooseActions,
+  exactOptions,
   isOpen,
   keyName,
   keyPrefix,
@@ -54,7 +55,7 @@ export class LedgerWorkload implements Workload {
 
   open(client: Client): void {
     const options = {
-      exact: true,
+      ...exactOptions(client),
       ...(this.settings.isIndexed && { indexes: { byBalance: ['balance'] as const } }),
     }
     this.buckets.set(client, client.cluster.bucket<Account>(this.context.space, options))

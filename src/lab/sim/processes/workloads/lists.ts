@@ -9,6 +9,7 @@ import { drawTransactionWaits, type WaitOptions } from './call-options.js'
 import {
   type Action,
   chooseActions,
+  exactOptions,
   partnerOf,
   readAll,
   type Step,
@@ -59,7 +60,7 @@ export class ListWorkload implements Workload {
       const access: Access = { appends, reads: new Map() }
       this.accesses.set(call, access)
       access.reads = await act(
-        client.cluster.bucket<List>(space, { exact: true }),
+        client.cluster.bucket<List>(space, exactOptions(client)),
         String(id),
         waits?.options,
       )

@@ -10,7 +10,14 @@ import type { Bucket } from '../../../../client/api/api.js'
 import { type Call, type Client, nothing } from '../history.js'
 import { pick } from '../plan.js'
 import { drawWaits, type WaitOptions } from './call-options.js'
-import { type Action, chooseActions, type Step, type Workload, type WorkloadContext } from './workload.js'
+import {
+  type Action,
+  chooseActions,
+  exactOptions,
+  type Step,
+  type Workload,
+  type WorkloadContext,
+} from './workload.js'
 
 /** The result of a call that is refused with this code. */
 export const conditionFailed = 'condition-failed'
@@ -99,7 +106,10 @@ export class ModelWorkload<State> implements Workload {
     return history.record(client, recorded, async (call) => {
       const made: Made<State> = { call, command, result: conditionFailed }
       part.made.push(made)
-      const bucket = client.cluster.bucket(space, this.settings)
+      const bucket = client.cluster.bucket(
+        space,
+        'exact' in this.settings ? exactOptions(client) : this.settings,
+      )
       made.result = await command.run({ bucket, key, owner, waits: options })
     })
   }

@@ -8,6 +8,7 @@ import type { Call, Client } from '../history.js'
 import {
   type Action,
   anyKey,
+  exactOptions,
   rationed,
   type Step,
   type Workload,
@@ -85,8 +86,8 @@ export class OperatorWorkload implements Workload {
     const second = await openAsClient(client, plan)
     try {
       const [key, value] = [`${this.context.history.newId()}`, client.thread.name]
-      await second.bucket(space, { exact: true }).put(key, value)
-      return (await client.cluster.bucket(space, { exact: true }).get(key)).value === value
+      await second.bucket(space, exactOptions(client)).put(key, value)
+      return (await client.cluster.bucket(space, exactOptions(client)).get(key)).value === value
     } finally {
       await second.close()
     }

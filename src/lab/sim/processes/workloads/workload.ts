@@ -121,3 +121,8 @@ export function idOf(value: Value | undefined): number {
   if (value === undefined) return nothing
   return value.padding === createValue(value.id, value.bytes).padding ? value.id : corrupt
 }
+
+/** Returns the options of an exact bucket, which needs none unless the cluster has another default. */
+export function exactOptions({ cluster }: Client): { readonly exact?: true } {
+  return cluster.options.conflicts === undefined ? {} : { exact: true }
+}
