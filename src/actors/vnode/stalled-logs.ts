@@ -11,9 +11,9 @@ import { silenceEnd } from '../stalls.js'
 import type { PendingPut } from './pending.js'
 import type { VnodeState } from './state.js'
 
-/** Exact buckets keep their logs, which are chosen so that concurrent writes share group commits. */
-export function avoidsStalledLogs({ n, w, dw, level, exact }: Put): boolean {
-  return dw > 1 && w < n && level !== 'memory' && !exact
+/** Whether the put needs another node's log, and has a spare replica that could take its place. */
+export function avoidsStalledLogs({ n, w, dw, level }: Put): boolean {
+  return dw > 1 && w < n && level !== 'memory'
 }
 
 /** Stops counting on a stalled log, at most once per put. `dueAt` is when this sweep was due. */

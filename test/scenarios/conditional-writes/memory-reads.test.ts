@@ -227,6 +227,15 @@ describe('an exact get', () => {
 })
 
 describe('the deciders of exact buckets', () => {
+  it('go around a paused log long before its node counts as slow', () => {
+    const world = start()
+    for (let at = 0; at < 20; at++) mustPut(world, 'k', 'before', exact)
+    world.pause(2, 700)
+    const begun = world.now()
+    for (let at = 0; at < 5; at++) expect(mustPut(world, 'k', 'beside', exact).durable).toBe(2)
+    expect(world.now() - begun).toBeLessThan(150)
+  })
+
   it.each([2, 8])('with %i cores move to the node that has been healthy longest, as do the logs', (cores) => {
     const world = start({ cores })
     const keys = Array.from({ length: 30 }, (_, at) => `key ${at}`)
