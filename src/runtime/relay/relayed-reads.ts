@@ -2,12 +2,13 @@
 // batches, and the thread that reads the socket answers them without waking a node. A get that the holder
 // declines continues to a node's gateway.
 //
-//     get:     u32 hash, u8 n, u8 r, u8 w, u8 has siblings, u8 is memory only, varint length, key
+//     get:     u32 hash, u8 n, u8 r, u8 w, u8 mode, u8 is memory only, varint length, key
 //     result:  u8 node that served it or 0 if declined, varint length, object
 //
 // Invariants: the requests for one key leave in call order, so a write cannot overtake a get. Only one batch
 // is in flight, which bounds the holder's work per message, and its memory for a client that does not read.
 
+import { UnseenWrites } from '../../actors/gateway/unseen-writes.js'
 import { onlyMalformed, Reader, viewOf, Writer } from '../../base/bytes.js'
 import { isOfCache, outcomesBucket } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
@@ -24,11 +25,13 @@ import { copied, type ReadResult } from '../../storage/buffer/reader.js'
 import { bypassed, inFront } from '../front/client.js'
 import { objectOf } from '../front/record-object.js'
 import type { SharedReads } from '../shared/shared-reads.js'
-import { wall } from '../threads/clock.js'
+import { now, wall } from '../threads/clock.js'
 
 const batchRequestsMax = 256
 /** The holder stops after this many bytes of results, and the client asks for the rest again. */
 const resultBytesMax = 256 * 1024
+
+const modes = { 'last-write-wins': 0, siblings: 1, exact: 2 } as const
 
 const writer = new Writer()
 const sought = new KeyWords()
@@ -41,13 +44,15 @@ export function answerReads(shared: SharedReads | undefined, gets: Uint8Array): 
   while (reader.rest > 0 && writer.length < resultBytesMax) {
     const hash = reader.u32()
     const [n, r, w] = [reader.u8(), reader.u8(), reader.u8()]
-    const conflicts = reader.u8() === 1 ? 'siblings' : 'last-write-wins'
+    const mode = reader.u8()
+    const conflicts = mode === modes.siblings ? 'siblings' : 'last-write-wins'
     sought.isMemoryOnly = reader.u8() === 1
     sought.prefix = reader.latin1(reader.varint())
     sought.pack(sought.prefix)
     sought.hash = hash
     sought.acceptsSlowNode = isOfCache(sought.prefix)
     if (shared === undefined) writeResult(0)
+    else if (mode === modes.exact) answerExact(shared, n, w)
     else if (sought.isMemoryOnly) answerFromCache(shared)
     else if (r + w > n) writeFound(shared, shared.read(sought, n, r), shared.firstNode)
     else {
@@ -59,6 +64,13 @@ export function answerReads(shared: SharedReads | undefined, gets: Uint8Array): 
     }
   }
   return viewOf(writer.bytes, 0, writer.length)
+}
+
+function answerExact(shared: SharedReads, n: number, w: number): void {
+  const found = shared.readExact(sought, { n, w })
+  if (found !== undefined) return writeFound(shared, found, shared.firstNode)
+  const object = shared.decode(sought, n, 'last-write-wins')?.object
+  writeResult(object === undefined ? 0 : shared.firstNode, object && encodeObject(object, sought.hash))
 }
 
 function answerFromCache(shared: SharedReads): void {
@@ -119,6 +131,8 @@ export class RelayedReads {
   private readonly known = new WeakMap<Message, StoredObject>()
   /** The puts in the queue, by the message of their open request. A put that ends thus frees its value. */
   private readonly puts = new WeakMap<Message, Envelope>()
+  /** The exact keys for which a write of this thread may still be on its way to the decider. */
+  private readonly undecided = new UnseenWrites(limits.transitMsMax)
   private readonly batch = new Writer()
   private isBusy = false
 
@@ -132,9 +146,11 @@ export class RelayedReads {
   intercept(envelope: Envelope, mayRead: boolean): boolean {
     const { message } = envelope
     if (message.type !== 'get' && message.type !== 'put') return false
+    if (message.type === 'put' && message.exact) this.undecided.note(message.hash, envelope.request, now())
     // While the holder hangs, the queue fills with requests that have timed out.
     if (this.queue.length > limits.requestsInFlightMax) return false
-    const isRead = mayRead && message.type === 'get' && !isExact(message)
+    const isRead =
+      mayRead && message.type === 'get' && !(isExact(message) && this.undecided.has(message.hash, now()))
     const hash = message.hash | 0
     if (!isRead && !this.lastOf.has(hash)) return false
     const get = message.type === 'get' ? (envelope as Envelope<Get>) : undefined
@@ -157,7 +173,7 @@ export class RelayedReads {
       batch.u8(n)
       batch.u8(r)
       batch.u8(w)
-      batch.u8(conflicts === 'siblings' ? 1 : 0)
+      batch.u8(modes[isExact(get.message) ? 'exact' : conflicts])
       batch.u8(n === 1 && this.ports.isMemoryCache(key) ? 1 : 0)
       batch.varint(key.length)
       batch.latin1(key)
@@ -200,9 +216,19 @@ export class RelayedReads {
     return node !== 0
   }
 
-  /** Adds this thread's writes to a gateway's response, whose replicas may not have them yet. */
+  /**
+   * Adds this thread's writes to a gateway's response, whose replicas may not have them yet. It also learns
+   * from the responses which writes are decided.
+   */
   withOwnWrites(response: Envelope): Envelope {
     const { message } = response
+    if (
+      message.type === 'put-answered' ||
+      (message.type === 'put-failed' && message.code === 'condition-failed')
+    ) {
+      const put = this.ports.messageOf(response.request)
+      if (put?.type === 'put') this.undecided.forget(put.hash, response.request)
+    }
     if (message.type !== 'get-answered') return response
     const get = this.ports.messageOf(response.request) as Get | undefined
     const known = get && this.known.get(get)

@@ -50,11 +50,29 @@ function connect(shared: object | undefined, w = 2) {
 
 test("a key's requests follow a declined get in call order, unless they have ended", async () => {
   const { open, call, roundTrip } = connect(undefined)
-  expect([call(1, 'get'), call(2, 'put'), call(3, 'put'), call(4, 'get', { w: 2 })]).not.toContain(false)
+  expect([
+    call(1, 'get'),
+    call(2, 'put'),
+    call(3, 'put', { exact: true }),
+    call(4, 'get', { w: 2 }),
+  ]).not.toContain(false)
   expect(call(5, 'put', { hash: 8 })).toBe(false)
   open.delete(2)
   expect(await roundTrip()).toEqual(['sent 1', 'sent 3', 'sent 4'])
-  expect([call(6, 'put'), call(7, 'get', { w: 2 })]).toEqual([false, false])
+  expect([call(6, 'put', { exact: true }), call(7, 'get', { w: 2 })]).toEqual([false, false])
+})
+
+test('the holder answers an exact get, unless the thread has an undecided write of its key', async () => {
+  const { copy } = holding(encodeObject(objectOf(1), hash))
+  const { reads, call, roundTrip } = connect({ readExact: () => copied, firstNode: 1, copy })
+  const respond = (request: number, message: object) => reads.withOwnWrites({ request, message })
+  call(1, 'put', { exact: true })
+  respond(1, { type: 'put-failed', code: 'coordinator-lost' })
+  expect(call(2, 'get', { w: 2 })).toBe(false)
+  call(3, 'put', { exact: true })
+  respond(3, { type: 'put-answered' })
+  expect(call(4, 'get', { w: 2 })).toBe(true)
+  expect(await roundTrip()).toEqual(['answered 4'])
 })
 
 test('a put that ends while it waits for a get frees its value', async () => {
