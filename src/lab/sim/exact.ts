@@ -97,35 +97,63 @@ function describe({ isRead, isDelete, condition, expected, id, begun, ended, res
   return `${what}${how}: ${result}${found} (${begun} to ${ended === Number.POSITIVE_INFINITY ? '?' : ended})`
 }
 
-/** Searches depth first for a valid order, and never visits the same state twice (Wing and Gong, 1993). */
+/** Stands for every value that no request reads or expects. */
+const unobserved = '*'
+
+/**
+ * Searches depth first for a valid order, and never visits the same state twice (Wing and Gong, 1993). The
+ * subsets of twenty concurrent puts would be too many states, so `nextSteps` leaves out equivalent orders.
+ */
 export function isLinearizable(requests: readonly ExactRequest[]): boolean {
   // A read without a response and a request without an effect do not constrain the order.
-  const all = requests.filter(
+  const relevant = requests.filter(
     ({ result, isRead }) => result !== 'undone' && !(isRead && result === 'unknown'),
   )
-  let completed = 0
-  all.forEach(({ result }, at) => {
-    if (result !== 'unknown') completed |= 1 << at
-  })
+  const observed = new Set(relevant.map(({ isRead, id, expected }) => (isRead ? id : expected)))
+  const all = relevant
+    .map((request, place) => ({ ...request, place, id: observed.has(request.id) ? request.id : unobserved }))
+    .sort((a, b) => Math.sign(a.ended - b.ended) || a.place - b.place)
   const tried = new Set<string>()
-  const canEnd = (done: number, stored: string): boolean => {
-    if ((done & completed) === completed) return true
-    const name = `${done} ${stored}`
-    if (tried.has(name)) return false
+  const canEnd = (left: typeof all, stored: string): boolean => {
+    if (left.every(({ result }) => result === 'unknown')) return true
+    const name = `${left.map(({ place }) => place)} ${stored}`
+    if (tried.has(name) || !left.every((request) => isStillPossible(request, left, stored))) return false
     tried.add(name)
-    let firstEnd = Number.POSITIVE_INFINITY
-    let lastBegun = 0
-    all.forEach(({ result, begun, ended }, at) => {
-      if (((done >>> at) & 1) === 1) lastBegun = Math.max(lastBegun, begun)
-      else if (result !== 'unknown') firstEnd = Math.min(firstEnd, ended)
-    })
-    return all.some((request, at) => {
-      if (((done >>> at) & 1) === 1 || request.begun > firstEnd || request.ended < lastBegun) return false
-      const next = storedAfter(request, stored)
-      return next !== undefined && canEnd(done | (1 << at), next)
-    })
+    const without = (done: ExactRequest) => left.filter((request) => request !== done)
+    return nextSteps(left, stored).some(([request, next]) => canEnd(without(request), next))
   }
-  return canEnd(0, '')
+  return canEnd(all, '')
+}
+
+/** Whether the request's response fits the stored value, or that of a write that can still precede it. */
+function isStillPossible(request: ExactRequest, left: readonly ExactRequest[], stored: string): boolean {
+  const fits = (value: string) => storedAfter(request, value) !== undefined
+  const mayProvide = (write: ExactRequest) =>
+    mayWrite(write) && write.begun <= request.ended && fits(write.isDelete ? '' : write.id)
+  return request.result === 'unknown' || fits(stored) || left.some(mayProvide)
+}
+
+function mayWrite({ isRead, result }: ExactRequest): boolean {
+  return !isRead && result !== 'condition-failed'
+}
+
+type OrderStep = readonly [request: ExactRequest, stored: string]
+
+/** Returns the requests worth trying next, each with the value after it. `left` is sorted by `ended`. */
+function nextSteps(left: readonly ExactRequest[], stored: string): OrderStep[] {
+  const first = left[0] as ExactRequest
+  const byKind = new Map<string, OrderStep>()
+  for (const request of left) {
+    const next = request.begun > first.ended ? undefined : storedAfter(request, stored)
+    if (next === undefined) continue
+    // A request that changes nothing can never be too early.
+    if (!mayWrite(request)) return [[request, next]]
+    // Of several writes that behave alike, the one that ends first leaves the most freedom.
+    const kind = [request.result, request.condition, request.expected, next].join(' ')
+    if (!byKind.has(kind)) byKind.set(kind, [request, next])
+  }
+  const steps = [...byKind.values()]
+  return first.result === 'unknown' ? [...steps, [first, stored]] : steps
 }
 
 /** Returns the stored value after the request, or undefined if its response would have been different. */

@@ -13,7 +13,7 @@ import {
   type WorkloadContext,
 } from './workload.js'
 
-/** The checker takes 30 requests for a key, which must include the final reads. */
+/** The time that the checker needs can grow exponentially with the calls of a key. */
 const callsPerKeyMax = 20
 
 type Condition = Pick<ExactRequest, 'condition' | 'expected'>
