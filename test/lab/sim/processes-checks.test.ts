@@ -132,6 +132,13 @@ describe('a call', () => {
     expect(broken(calls, [fault('pause-nodes', 0, 12_000)])).toEqual(['a call waits for nodes that hang'])
   })
 
+  it('does not wait for hanging nodes once their process has been killed', () => {
+    const calls = [set(ann, 1, 9_000, 21_000, { pausedMs: 11_000 })]
+    const pause = fault('pause-holder', 1_000, 21_000)
+    expect(broken(calls, [pause, fault('kill-holder', 2_000, 2_500)])).toEqual([])
+    expect(broken(calls, [fault('kill-holder', 0, 500), pause])).toEqual(['a call waits for nodes that hang'])
+  })
+
   it('gains no time from hits, or from calls that pass it', () => {
     const late = set(ann, 1, 1, 12_000)
     const every = (create) => Array.from({ length: 100 }, (_, at) => create(at * 100, at * 100 + 150, at))

@@ -105,8 +105,10 @@ function outlastsHang(call: Call, history: History, successes: readonly Call[]):
     .reduce((last, { endedAt }) => Math.max(last, endedAt), call.startedAt)
   return faults.some(({ kind, from, until }) => {
     if (kind !== 'pause-nodes' && kind !== 'pause-holder') return false
+    // A pause ends with the process that it has stopped.
+    const kill = history.disturbances.find((other) => other.kind === 'kill-holder' && other.from >= from)
     const since = Math.max(from, movedAt)
-    return Math.min(until, call.endedAt) - since - history.tierMs(call, since) > limitMs
+    return Math.min(until, kill?.from ?? until, call.endedAt) - since - history.tierMs(call, since) > limitMs
   })
 }
 
