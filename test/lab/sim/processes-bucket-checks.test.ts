@@ -95,3 +95,30 @@ describe('a write', () => {
     expect(broken([put(ann, 1, 1, 2), ...deletes, put({}, 2, 5, 8)], { reports })).toEqual([])
   })
 })
+
+describe('the queued puts of a thread beside a clear', () => {
+  const puts = [1, 2, 3].map((id) => put(ann, id, id, 10 + id))
+  const clear = remove(bob, 4, 20, 'clearBucket')
+  /** `previous` has the ID that each put reports, or 0. */
+  const report = (previous: number[], more = []) =>
+    broken([...puts, clear, ...more], {
+      reports: puts.map((each, at) => [each, { existed: previous[at] !== 0, previous: [previous[at]] }]),
+    })
+
+  it('may find no value once for each clear', () => {
+    expect(report([0, 1, 2])).toEqual([])
+    expect(report([0, 0, 2])).toEqual([])
+    expect(report([0, 0, 0])).toEqual(['no order of a clear explains a write'])
+    expect(report([0, 0, 0], [remove(bob, 5, 21, 'clearBucket')])).toEqual([])
+  })
+
+  it('must not report a value that the put before them has replaced', () => {
+    expect(report([0, 1, 1])).toEqual(['no order of a clear explains a write'])
+  })
+
+  it('must be kept once one of them has seen the clear', () => {
+    const miss = { ...get(0, 30), client: ann }
+    expect(report([0, 1, 2], [miss])).toEqual([])
+    expect(report([0, 0, 2], [miss])).toEqual(['a write that followed a clear is lost'])
+  })
+})

@@ -3,7 +3,7 @@
 
 import type { Millis } from '../../../../base/units.js'
 import type { Fail } from '../check-calls.js'
-import { type Call, type History, nothing } from '../history.js'
+import { type Call, type Disturbance, type History, nothing } from '../history.js'
 import type { BucketFacts } from './bucket-calls.js'
 import { anyValue, precedes } from './register.js'
 
@@ -75,16 +75,9 @@ export function checkExpiry(calls: readonly Call[], { ttls }: BucketFacts, fail:
 /** While no node fails, `existed` and `previous` are accurate for writes that are made one after another. */
 export function checkReports(calls: readonly Call[], facts: BucketFacts, history: History, fail: Fail): void {
   const writes = effectiveWrites(calls)
-  const isSound = (write: Call) => write.outcome === 'ok' && !meetsFailure(write, history)
   for (const [at, write] of writes.entries()) {
     const [report, last] = [facts.reports.get(write), writes[at - 1]]
-    if (report === undefined || !isSound(write) || (last && (!isSound(last) || facts.ttls.has(last))))
-      continue
-    const isInOrder = (other: Call, place: number) => {
-      if (place < at - 1) return precedes(other, last as Call)
-      return place === at || (place < at ? precedes(other, write) : precedes(write, other))
-    }
-    if (!writes.every(isInOrder)) continue
+    if (report === undefined || !followsLast(writes, at, facts, history)) continue
     const id = last?.writes ?? nothing
     const isPlainPut = write.writes !== nothing && report.previous === undefined
     const mayLag =
@@ -94,6 +87,67 @@ export function checkReports(calls: readonly Call[], facts: BucketFacts, history
       fail('a write misreports the value before it', ...(last ? [last] : []), write, JSON.stringify(report))
   }
   checkConcurrentDeletes(writes, facts, history, fail)
+  checkOvertakenWrites(calls, facts, history, fail)
+}
+
+/** Whether the write at this position has certainly found the value of the write before it, if any. */
+function followsLast(writes: readonly Call[], at: number, { ttls }: BucketFacts, history: History): boolean {
+  const [write, last] = [writes[at] as Call, writes[at - 1]]
+  const isSound = (call: Call) => call.outcome === 'ok' && !meetsFailure(call, history)
+  if (!isSound(write) || (last && (!isSound(last) || ttls.has(last)))) return false
+  return writes.every((other, place) => {
+    if (place < at - 1) return precedes(other, last as Call)
+    return place === at || (place < at ? precedes(other, write) : precedes(write, other))
+  })
+}
+
+/**
+ * A clear takes effect at one point in the sequence of a key's writes. It explains at most one write that
+ * misses the value before it, and it removes neither that write nor a later one.
+ */
+function checkOvertakenWrites(
+  calls: readonly Call[],
+  facts: BucketFacts,
+  history: History,
+  fail: Fail,
+): void {
+  const isClear = ({ name }: Call) => name === 'clearBucket' || name === 'dropBucket'
+  const writes = effectiveWrites(calls).filter((call) => !isClear(call))
+  const endOf = ({ outcome, end }: Call) => (outcome === 'ok' ? end : Number.MAX_SAFE_INTEGER)
+  const clears = effectiveWrites(calls)
+    .filter(isClear)
+    .sort((a, b) => endOf(a) - endOf(b))
+  const between = (first: Call, second: Call) =>
+    clears.filter((clear) => clear.start < second.end && first.start < endOf(clear))
+  const placed = new Set<Call>()
+  for (const [at, write] of writes.entries()) {
+    if (!followsLast(writes, at, facts, history)) continue
+    const [report, last] = [facts.reports.get(write), writes[at - 1]]
+    const overlapping = last && last.writes !== nothing ? between(last, write) : []
+    if (last !== undefined && report !== undefined && overlapping.length > 0) {
+      const clear = report.existed ? undefined : overlapping.find((each) => !placed.has(each))
+      // The next holder may repeat a clear.
+      const mayRepeat = clear && history.during(clear.startedAt, clear.endedAt).some(changesHolder)
+      if (clear !== undefined && !mayRepeat) placed.add(clear)
+      if (
+        clear === undefined &&
+        (!report.existed || report.previous?.includes(last.writes as number) === false)
+      )
+        fail('no order of a clear explains a write', ...overlapping, last, write, JSON.stringify(report))
+    }
+    if (write.writes === nothing || facts.ttls.has(write)) continue
+    const nextStart = writes[at + 1]?.start ?? Number.POSITIVE_INFINITY
+    for (const read of calls) {
+      const isMiss = read.found?.[0] === nothing && read.client === write.client && history.isCalm(read)
+      const removers = isMiss && write.end < read.start && read.end < nextStart ? between(write, read) : []
+      if (removers.length > 0 && removers.every((each) => placed.has(each)))
+        fail('a write that followed a clear is lost', ...removers, write, read)
+    }
+  }
+}
+
+function changesHolder({ kind }: Disturbance): boolean {
+  return /^(hand-over|kill-holder|upgrade)$/.test(kind)
 }
 
 /** If several clients delete the same value, at most one of them is told that it existed. */

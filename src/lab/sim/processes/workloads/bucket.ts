@@ -50,7 +50,8 @@ const refusals = {
   none: [],
   properties: [],
   makeExact: ['unavailable'],
-  drop: ['unavailable', 'bucket-dropped'],
+  // A write that the drop has overtaken at some replicas only is indeterminate.
+  drop: ['unavailable', 'bucket-dropped', 'quorum-lost'],
 }
 
 function settingsOf({ random, plan }: WorkloadContext, mode: Conflicts | 'changing'): Settings {
@@ -140,13 +141,18 @@ export class BucketWorkload implements Workload {
   private async writeBeside(step: Step, change: Promise<unknown>): Promise<void> {
     const { client, random } = step
     const names = ['put', 'delete', this.mode === 'changing' ? 'replace' : 'update'] as const
-    const write = () => this.calls[pick(random, names)](step)
+    const write = (returnPrevious: boolean) => {
+      const name = pick(random, names)
+      return name === 'put' && returnPrevious
+        ? this.calls.put(step, { returnPrevious })
+        : this.calls[name](step)
+    }
     let isChanging = true
     const changed = change.then(() => {
       isChanging = false
     })
     for (let left = pick(random, [0, 4, 8]); left > 0 && isChanging && isOpen(client); left--) {
-      await Promise.all(Array.from({ length: pick(random, [2, 4, 6]) }, write))
+      await Promise.all(Array.from({ length: pick(random, [2, 4, 6]) }, () => write(left % 2 === 1)))
       if (isOpen(client)) await this.read(step)
     }
     await changed
