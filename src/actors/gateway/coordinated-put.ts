@@ -71,6 +71,7 @@ export function putByCoordinator(
     read: earlier.read,
     direct: earlier.direct,
     mayBeStored: earlier.mayBeStored === true,
+    fallbackSince: undefined,
     tried: [],
     attempt: 0,
     requests: [],
@@ -133,8 +134,39 @@ function tryNext(state: GatewayState, put: CoordinatedPut, turn: GatewayTurn): v
   const isNamed = put.direct !== undefined && put.tried.length === 0
   const coordinator =
     (isNamed ? undefined : responsiveCoordinator(state, put, turn)) ?? nextCoordinator(state, put)
-  if (coordinator === undefined) refuseUnavailable(state, put, turn)
-  else attempt(state, put, coordinator, turn)
+  if (coordinator === undefined) return refuseUnavailable(state, put, turn)
+  const paused = put.tried.length === 0 ? awaitedPrimary(state, put, coordinator, turn) : undefined
+  attempt(state, put, paused ?? coordinator, turn)
+}
+
+/**
+ * Returns the primary to wait for instead of using `next`, a healthy fallback, which cannot tell whether the
+ * key existed. Nodes that have paused together are not all reported as responsive at the same moment. The
+ * primaries therefore get the time that any silent coordinator gets, counted from the fallback's recovery.
+ */
+function awaitedPrimary(
+  state: GatewayState,
+  put: CoordinatedPut,
+  next: NodeId,
+  turn: GatewayTurn,
+): NodeId | undefined {
+  const { n, hash, change } = put.envelope.message
+  if (n === 1 || change !== 'value' || put.read !== undefined || isPrimaryOf(state, put, next))
+    return undefined
+  const ring = state.ring as Ring
+  const primaries = preferenceList(ring, partitionOf(ring, hash)).slice(0, n)
+  if (!primaries.every((node) => state.nodes[node]?.state === 'slow')) return undefined
+  put.fallbackSince ??= turn.now
+  return turn.now < put.fallbackSince + coordinatorSilentMs ? primaries[0] : undefined
+}
+
+function isPrimaryOf(
+  { ring }: GatewayState,
+  { envelope: { message } }: CoordinatedPut,
+  node: NodeId,
+): boolean {
+  const slot = ring === undefined ? -1 : preferenceList(ring, partitionOf(ring, message.hash)).indexOf(node)
+  return slot >= 0 && slot < message.n
 }
 
 /**
@@ -233,7 +265,11 @@ export function replaceIfFailed(state: GatewayState, pending: PendingAttempt, tu
   if (!mayTryAgain(put) || (isHealthy(state, coordinator) && !mayHaveForwarded(state, pending))) return false
   if (!put.tried.includes(coordinator)) put.tried.push(coordinator)
   const next = nextCoordinator(state, put)
-  if (next === undefined || !isHealthy(state, next)) return false
+  if (next === undefined || !isHealthy(state, next)) {
+    put.fallbackSince = undefined
+    return false
+  }
+  if (awaitedPrimary(state, put, next, turn) !== undefined) return false
   put.mayBeStored = true
   addCoordinator(state, pending, next, turn)
   return true
@@ -255,13 +291,8 @@ export function addCoordinator(
  * Whether the coordinator is no longer a primary, and so may have forwarded the put to one. The gateway knows
  * neither which primary that is nor whether it has died.
  */
-function mayHaveForwarded(
-  { ring }: GatewayState,
-  { wasPrimary, coordinator, envelope }: PendingAttempt,
-): boolean {
-  if (!wasPrimary || ring === undefined) return false
-  const { hash, n } = envelope.message
-  return !preferenceList(ring, partitionOf(ring, hash)).slice(0, n).includes(coordinator)
+function mayHaveForwarded(state: GatewayState, { wasPrimary, coordinator, put }: PendingAttempt): boolean {
+  return wasPrimary && state.ring !== undefined && !isPrimaryOf(state, put, coordinator)
 }
 
 export const attemptKind: RequestKind<PendingAttempt> = {

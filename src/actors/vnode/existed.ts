@@ -1,6 +1,6 @@
 // Determines whether a key had a value before a put that this node coordinates. The stored object alone does
-// not show that: another attempt may have applied the same put, and while a node hangs, two deletes of one
-// value may have different coordinators.
+// not show that: this node may have missed the last write, another attempt may have applied the same put, and
+// while a node hangs, two deletes of one value may have different coordinators.
 //
 // Invariant: a delete never takes credit for another delete's tombstone, and never mistakes its own for one.
 
@@ -28,7 +28,9 @@ export function existedBefore(message: Put, local: StoredObject | undefined, tur
   const latest = latestOf(local)
   const applied = isOvertaken(message, latest, turn) ? latest : own
   const noted = applied && turn.replaced.existedBefore(hash, applied.stamp)
-  return noted ?? !live.every(isOwn)
+  const hasOthers = !live.every(isOwn)
+  // This replica may have received the earlier siblings only together with the put's own version.
+  return conflicts === 'siblings' ? hasOthers || noted === true : (noted ?? hasOthers)
 }
 
 /**
@@ -90,6 +92,35 @@ export function rivalDelete(copy: StoredObject, local: StoredObject): Timestamp 
   const [incoming, stored] = [latestOf(copy), latestOf(local)]
   if (!incoming.deleted || !stored.deleted || seen(local.clock, incoming.dot)) return undefined
   return isFrom(attemptOf(incoming), stored) ? undefined : stored.stamp
+}
+
+/**
+ * Returns the timestamp of the latest value that a replica had before the put in `copy`, unless the copy still
+ * contains that value. The replica reports it to the coordinator, which may have missed that write.
+ */
+export function earlierValue(copy: StoredObject, local: StoredObject, wall: Millis): Timestamp | undefined {
+  const own = latestOf(copy)
+  let latest: Timestamp | undefined
+  for (const sibling of liveSiblings(local, wall)) {
+    const isOwn = sibling.dot.attempt !== undefined && isFrom(attemptOf(own), sibling)
+    if (isOwn || sibling.stamp >= own.stamp || copy.siblings.some(({ stamp }) => stamp === sibling.stamp))
+      continue
+    latest = Math.max(latest ?? 0, sibling.stamp)
+  }
+  return latest
+}
+
+/**
+ * Whether a value with this timestamp, which a replica has reported, preceded a put that did not read first.
+ * It must be later than `known`, the coordinator's latest version, and must not be one of the put's own.
+ */
+export function isMissedValue(
+  { attempt, change, context }: Put,
+  stamp: Timestamp,
+  known: Timestamp,
+): boolean {
+  if (attempt === undefined || change !== 'value') return false
+  return known < stamp && stamp < attempt.stamp && stamp !== context?.stamp
 }
 
 /**

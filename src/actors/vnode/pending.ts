@@ -49,6 +49,8 @@ export interface PendingPut {
   readonly result: Uint8Array | undefined
   /** A replica's tombstone with a greater timestamp shows that another delete came first (existed.ts). */
   readonly rivalsAbove: Timestamp
+  /** The timestamp of the latest version that the coordinator had before the put, or 0. */
+  readonly knownUntil: Timestamp
   /** The response, if the put writes no new version and is answered from the stored one. */
   readonly response: PutResponse | PutFailed | undefined
   /** Other requests whose responses depend on the same version. */

@@ -1,0 +1,72 @@
+// A plain put reports whether its key had a value, even if its coordinator has missed the last write.
+
+import { describe, expect, test } from 'vitest'
+import { seededRandom } from '../../../dist/base/random.js'
+import { hintsOf, mustPut, preference, startWorld } from '../../lab/sim/helpers.js'
+import { seeds } from '../../support/runs.js'
+
+const start = (nodes: number, seed = 1) =>
+  startWorld({ seed, nodes, network: { delayMsMin: 0.1, delayMsMax: 0.5 } })
+
+describe.each(['siblings', 'last-write-wins'] as const)('with %s', (conflicts) => {
+  /** With `pw`, a last-write-wins put has a coordinator too. */
+  const coordinated = { conflicts, pw: 1 }
+
+  test('a coordinator that has yet to receive the last put learns of it from a replica', () => {
+    const world = start(3)
+    const [first, , last] = preference(world, 'cart')
+    world.network.clog(first, last, 100)
+    expect(mustPut(world, 'cart', 'lamp', coordinated).existed).toBe(false)
+    expect(mustPut(world, 'cart', 'desk', { ...coordinated, coordinator: last }).existed).toBe(true)
+  })
+
+  test('a coordinator that has the last delete ignores the value of a replica that has not', () => {
+    const world = start(3)
+    const [first, second, last] = preference(world, 'cart')
+    const { context } = mustPut(world, 'cart', 'lamp', { ...coordinated, w: 3 })
+    world.network.clog(first, last, 100)
+    mustPut(world, 'cart', '', { ...coordinated, change: 'delete', context })
+    expect(mustPut(world, 'cart', 'desk', { ...coordinated, coordinator: second, w: 3 }).existed).toBe(false)
+  })
+
+  test('a put finds a value that two returning primaries have yet to receive as hints', () => {
+    const world = start(5)
+    const [first, second, last, ...fallbacks] = preference(world, 'cart')
+    for (const node of [first, second]) world.pause(node, 1_000)
+    world.pass(600)
+    mustPut(world, 'cart', 'lamp', { conflicts })
+    for (const keeper of fallbacks) for (const node of [first, second]) world.network.clog(keeper, node, 900)
+    world.pass(600)
+    expect(Object.keys(hintsOf(world))).toHaveLength(2)
+    world.pause(last, 20)
+    expect(mustPut(world, 'cart', 'desk', { conflicts }).existed).toBe(true)
+  })
+
+  test.each(seeds(1, 20))(
+    'puts are accurate while all nodes pause and resume one by one (seed %i)',
+    (seed) => {
+      const [world, random] = [start(4 + (seed % 3), seed), seededRandom(seed, 5)]
+      const reports: boolean[][] = []
+      for (let node = 1; node <= 4 + (seed % 3); node++) world.pause(node, 1_000 + random() * 200)
+      const write = (key: string, found: boolean[]) => {
+        world.client.put(key, 'v', { conflicts }).onResponse = ({ existed }) => {
+          if (found.push(existed) < 3) world.schedule(random() * 30, () => write(key, found))
+          else reports.push(found)
+        }
+      }
+      for (let at = 0; at < 60; at++) world.schedule(at * 22, () => write(`cart-${at}`, []))
+      world.pass(3_000)
+      expect(reports).toEqual(Array(60).fill([false, true, true]))
+    },
+  )
+
+  test('a put whose primaries all hang goes to the fallbacks after 400 ms', () => {
+    const world = start(5)
+    for (const node of preference(world, 'cart').slice(0, 3)) world.pause(node, 4_000)
+    world.pass(600)
+    const calledAt = world.now()
+    mustPut(world, 'cart', 'lamp', { conflicts })
+    expect(world.now() - calledAt).toBeGreaterThanOrEqual(400)
+    expect(world.now() - calledAt).toBeLessThan(500)
+  })
+})
