@@ -13,8 +13,9 @@ export type BucketEvent<Key> =
   /**
    * Events may have been lost, so reload any derived state. `'begun'` is the first event of every watch.
    * `'slow'` means that this thread or the loop fell behind. `'node-ended'` means that a node crashed.
+   * `'mode-changed'` means that the bucket's `conflicts` changed, which can hide or reveal siblings.
    */
-  | { readonly type: 'missed'; readonly reason: 'begun' | 'slow' | 'node-ended' }
+  | { readonly type: 'missed'; readonly reason: 'begun' | 'slow' | 'node-ended' | 'mode-changed' }
 
 /** The types in which a watch returns keys. */
 export interface WatchedKeys {

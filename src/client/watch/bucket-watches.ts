@@ -1,11 +1,11 @@
 // The bucket watches of one thread. It turns the changes that nodes report into events, and detects clears
-// itself.
+// and changes of the conflict mode itself.
 
 import { bucketPrefix, withoutGeneration } from '../../base/internal-key.js'
 import type { Key, Millis } from '../../base/units.js'
 import { readChanges } from '../../core/protocol/changes-codec.js'
 import type { Changes, Follow } from '../../core/protocol/watch.js'
-import type { Timestamp } from '../../core/versions/object.js'
+import type { Conflicts, Timestamp } from '../../core/versions/object.js'
 import type { Generations } from '../../runtime/shared/generations.js'
 import { ChangeCoalescer, type KeyChange } from './coalescer.js'
 import type { Timing } from './event-clock.js'
@@ -19,7 +19,7 @@ export type KeyEvent =
       readonly stamp: Timestamp
     }
   | { readonly type: 'clear'; readonly bucket: string }
-  | { readonly type: 'missed'; readonly reason: 'begun' | 'slow' | 'node-ended' }
+  | { readonly type: 'missed'; readonly reason: 'begun' | 'slow' | 'node-ended' | 'mode-changed' }
 
 export interface BucketWatch {
   readonly bucket: string
@@ -37,7 +37,7 @@ export interface BucketWatch {
   readonly copied?: (key: Key, stamp: Timestamp) => void
 }
 
-/** The interval between checks for clears, and for events that are waiting for a slow replica. */
+/** The interval between checks for clears and new modes, and for events that are waiting for a slow replica. */
 export const sweepEveryMs: Millis = 50
 
 interface WatchedBucket {
@@ -45,6 +45,8 @@ interface WatchedBucket {
   readonly watches: Set<BucketWatch>
   /** The prefix of the bucket's keys in its current generation. */
   prefix: string
+  /** The mode in which this thread reads the bucket, or undefined while the bucket is dropped. */
+  conflicts: Conflicts | undefined
 }
 
 export class BucketWatches {
@@ -62,6 +64,7 @@ export class BucketWatches {
     private readonly generations: Generations,
     private readonly rOf: (bucket: string) => number,
     private readonly timing: Timing,
+    private readonly conflictsOf: (bucket: string) => Conflicts | undefined = () => undefined,
   ) {}
 
   get size(): number {
@@ -73,7 +76,8 @@ export class BucketWatches {
     let bucket = this.buckets.get(watch.bucket)
     if (bucket === undefined) {
       const name = watch.bucket
-      bucket = { name, watches: new Set(), prefix: bucketPrefix(name, this.generations.of(name)) }
+      const prefix = bucketPrefix(name, this.generations.of(name))
+      bucket = { name, watches: new Set(), prefix, conflicts: this.conflictsOf(name) }
       this.buckets.set(name, bucket)
       this.byPrefix.set(bucket.prefix, bucket)
     }
@@ -150,7 +154,19 @@ export class BucketWatches {
 
   sweep(): void {
     this.checkForClears()
+    this.checkModes()
     this.coalescer.sweep(this.timing.now())
+  }
+
+  /** The mode decides which siblings a read returns. Changing it writes no key, so no node reports anything. */
+  private checkModes(): void {
+    for (const bucket of [...this.buckets.values()]) {
+      const [before, conflicts] = [bucket.conflicts, this.conflictsOf(bucket.name)]
+      bucket.conflicts = conflicts
+      if (before === conflicts || before === undefined || conflicts === undefined) continue
+      for (const watch of [...bucket.watches])
+        if (watch.isActive) watch.emit({ type: 'missed', reason: 'mode-changed' })
+    }
   }
 
   checkForClears(): void {

@@ -8,6 +8,7 @@ import { singleAddress } from '../../core/protocol/address.js'
 import { type Envelope, PlainEnvelope } from '../../core/protocol/envelope.js'
 import type { NodesChanged } from '../../core/protocol/nodes.js'
 import type { Published, SubscribersCounted, SubscriptionKind } from '../../core/protocol/watch.js'
+import type { Conflicts } from '../../core/versions/object.js'
 import type { Generations } from '../../runtime/shared/generations.js'
 import { clearTimeout, queueMicrotask, setTimeout } from '../../runtime/threads/clock.js'
 import type { RequestOptions } from '../api/api.js'
@@ -29,6 +30,8 @@ export interface ClientEventsPorts {
   readonly generations: Generations
   /** Returns the default r of a bucket. */
   readonly rOf: (bucket: string) => number
+  /** Returns the conflict mode of a bucket, or undefined if it has been dropped. */
+  readonly conflictsOf?: (bucket: string) => Conflicts | undefined
   /** Returns the nodes whose threads are running. Optional if node changes are announced without delay. */
   readonly aliveNodes?: () => readonly NodeId[]
   /** Defaults to this thread's clock and timers. */
@@ -47,9 +50,9 @@ export class ClientEvents {
   private isClosed = false
 
   constructor(private readonly ports: ClientEventsPorts) {
-    const { generations, rOf, timing = threadTiming } = ports
+    const { generations, rOf, conflictsOf, timing = threadTiming } = ports
     this.timing = timing
-    this.watches = new BucketWatches(generations, rOf, timing)
+    this.watches = new BucketWatches(generations, rOf, timing, conflictsOf)
     const subscriptions = { watched: () => this.watches.watched(), subscribers: () => this.channels.counts() }
     const self = singleAddress('client', ports.thread)
     this.follower = new Follower(
