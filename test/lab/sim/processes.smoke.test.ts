@@ -61,6 +61,16 @@ const pinned = [
   1_010_249, 1_010_205,
   // Probes, and a holder that resumed, gave a socket client's change a second timeout beside hung nodes.
   430_538, 431_078, 471_125,
+  // A process that closed while it was starting the next holder stayed alive until it had attached.
+  7_300_645,
+  // The pause of a holder that had been killed counted as hanging nodes.
+  7_600_155,
+  // An invalidated entry hid the outcome of another thread's load, so a waiting call ran its own loader.
+  7_600_251,
+  // A watch missed the siblings that a change to last-write-wins had hidden.
+  7_601_993,
+  // Just after all nodes had paused, a put reported that its key had no value.
+  7_602_944,
 ]
 
 describe.runIf(process.platform === 'linux')('the simulation of processes', () => {

@@ -41,12 +41,6 @@ export const knownFaults: readonly KnownFault[] = [
     checks: ['a call never settles'],
     matches: ({ calls: [open], history }) => open !== undefined && awaitsRemoval(open, history),
   },
-  {
-    name: 'A process that closes while it starts the next holder stays alive until it has attached to that one.',
-    seed: 7_300_645,
-    checks: ['a closed cluster keeps its thread alive'],
-    matches: ({ text, history }) => closedWithoutHolder(text, history),
-  },
 ]
 
 /** Whether the tier, at the time of the read, was working on a call that had passed the `set`. */
@@ -73,19 +67,6 @@ function awaitsRemoval({ space, name, key }: Call, { tierCalls }: History): bool
   return (
     /^(getOrSet|reload|cached)/.test(name) &&
     tierCalls.some((each) => isUnanswered(each) && (each.keys?.includes(key) ?? name === 'cached'))
-  )
-}
-
-/** Whether only a socket is left, in a thread that called `close` during a change of holder. */
-function closedWithoutHolder(text: string, { calls, disturbances }: History): boolean {
-  const thread = /^(\S+) still has a socket to holder-\d+$/.exec(text)?.[1]
-  const close = calls.find(({ name, client }) => name === 'close' && client.thread.name === thread)
-  return disturbances.some(
-    ({ kind, from, until }) =>
-      (kind === 'hand-over' || kind === 'kill-holder') &&
-      close !== undefined &&
-      from <= close.endedAt &&
-      close.startedAt <= until,
   )
 }
 
