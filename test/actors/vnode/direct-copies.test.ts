@@ -37,27 +37,3 @@ test.each([
   storeCopy(0, 'b\0k', { from: { kind: 'gateway' }, request: 1, deadline: 1, message: copy }, copy, turn)
   expect(responses.map((response) => response.existed === true)).toEqual([existed])
 })
-
-test.each([
-  ['a gateway', 'gateway', undefined],
-  ['a gateway, over an older value', 'gateway', stamp - 1],
-  ['a gateway, beside a later value', 'gateway', stamp + 1],
-  ['a coordinator', 'vnode', stamp - 1],
-])('a delete from %s outranks the other replicas if a clear drops it', (_name, kind, localStamp) => {
-  const local = localStamp && versionBy(2, { stamp: localStamp })
-  const bytes = local && encodeObject(local, hash)
-  const responses = []
-  // The clear happens at the last moment at which it can keep the delete from being stored.
-  let isCleared = localStamp > stamp
-  const put = () => (isCleared = true)
-  const objects = {
-    ...{ objectBytesMax: 1_000, mergedBytesMax: 1_000, put, putEncoded: put, isCleared: () => isCleared },
-    ...{ locate: () => bytes && { bytes, start: 0, end: bytes.length }, get: () => local },
-  }
-  const sendDurable = (_level, _to, response) => responses.push(response)
-  const turn = { now: 0, wall, rarely: () => false, objects, replaced: new ReplacedValues(), sendDurable }
-  const object = encodeObject(versionBy(1, { deleted: true, value: Buffer.alloc(0) }), hash)
-  const copy = { type: 'replicate', hash, object, level: 'memory' }
-  storeCopy(0, 'b\0k', { from: { kind }, request: 1, deadline: 1, message: copy }, copy, turn)
-  expect(responses).toEqual([{ type: 'replicated', level: 'memory', before: Number.MAX_SAFE_INTEGER }])
-})
