@@ -40,8 +40,8 @@ export function slotsWithHints(
 }
 
 /**
- * Whether a plain put must read the key to learn whether it existed. After a pause of several nodes, its whole
- * quorum may consist of fallbacks and of primaries that have yet to receive their hints.
+ * Whether a plain put must read the key to learn whether it existed. After a pause of several nodes, its
+ * whole quorum may consist of fallbacks and of primaries that have yet to receive their hints.
  */
 export function mayMissHintedWrite(state: GatewayState, ring: Ring, put: Put, turn: GatewayTurn): boolean {
   const { n, w, hash, change, returnPrevious } = put

@@ -95,7 +95,7 @@ export function rivalDelete(copy: StoredObject, local: StoredObject): Timestamp 
 }
 
 /**
- * Returns the timestamp of the latest value that a replica had before the put in `copy`, unless the copy still
+ * Returns the timestamp of the latest value that a replica had before the put in `copy`, unless the copy
  * contains that value. The replica reports it to the coordinator, which may have missed that write.
  */
 export function earlierValue(copy: StoredObject, local: StoredObject, wall: Millis): Timestamp | undefined {

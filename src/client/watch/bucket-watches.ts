@@ -37,7 +37,7 @@ export interface BucketWatch {
   readonly copied?: (key: Key, stamp: Timestamp) => void
 }
 
-/** The interval between checks for clears and new modes, and for events that are waiting for a slow replica. */
+/** The interval between checks for clears and new modes, and for events that wait for a slow replica. */
 export const sweepEveryMs: Millis = 50
 
 interface WatchedBucket {
@@ -158,7 +158,7 @@ export class BucketWatches {
     this.coalescer.sweep(this.timing.now())
   }
 
-  /** The mode decides which siblings a read returns. Changing it writes no key, so no node reports anything. */
+  /** The mode decides which siblings a read returns. Changing it writes no key, so no node reports it. */
   private checkModes(): void {
     for (const bucket of [...this.buckets.values()]) {
       const [before, conflicts] = [bucket.conflicts, this.conflictsOf(bucket.name)]
