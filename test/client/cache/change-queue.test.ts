@@ -173,7 +173,7 @@ test('only the time in a tier is left out, for a change and for those behind it'
     const calledAt = now()
     await sleep(30)
     otherMs = now() - calledAt
-    await turn.inTier(sleep(30), () => never)
+    await turn.inTier(sleep(30))
     tierMs = now() - calledAt - otherMs
   }
   await Promise.all([

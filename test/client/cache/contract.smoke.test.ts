@@ -100,12 +100,14 @@ test('changes keep their order in a tier whose calls take different times', asyn
   expect([...stored]).toEqual([['c', 'new']])
 })
 
-test('a tier may take longer than the timeout, and may itself change the key that it is storing', async () => {
+test('a tier may take longer than the timeout, and may itself start a change of the key that it is storing', async () => {
   const { cluster } = await openOne({ timeout: 50 })
   const request = new AsyncLocalStorage<string>()
   const written: unknown[] = []
+  const hooks: Promise<boolean>[] = []
   const set = async (key: string, value: { text: string }) => {
-    await (key === 'hooked' ? cache.delete(key) : pause(100))
+    if (key === 'hooked') hooks.push(cache.delete(key))
+    await pause(100)
     written.push([value.text, request.getStore()])
   }
   const cache = cluster.cache('pages', { tier: { get: async () => undefined, set } })
@@ -122,6 +124,7 @@ test('a tier may take longer than the timeout, and may itself change the key tha
     ['second', 'b'],
   ])
   await cache.set('hooked', { text: 'third' })
+  await Promise.all(hooks)
   expect(await cache.getMany(['key', 'hooked'])).toEqual([{ text: 'second' }, undefined])
 })
 

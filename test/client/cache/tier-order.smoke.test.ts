@@ -8,6 +8,13 @@ import { openShared } from '../helpers.js'
 const cluster = await openShared({ threads: 0, nodes: 1 })
 const tagged = { tags: ['team'] }
 let caches = 0
+/** Each change of the key 'a', with the rows that it leaves. */
+const changes = [
+  ['invalidate', (cache) => cache.invalidate('team', 'gone'), {}],
+  ['clear', (cache) => cache.clear(), {}],
+  ['delete', (cache) => cache.delete('a'), {}],
+  ['set', (cache) => cache.set('a', 2), { a: 2 }],
+]
 
 /** A call whose name has been passed to `hold` takes effect only when the returned function is called. */
 function open(overrides = {}, options = {}) {
@@ -59,173 +66,126 @@ describe.concurrent('a write-through tier', () => {
     const { cache, calls, hold } = open()
     const release = hold('set 1')
     const pending = [cache.set('a', 1), cache.invalidate('team'), cache.set('b', 2)]
-    await new Promise(setImmediate)
+    await Promise.all(pending.slice(1))
     expect(calls.toSorted()).toEqual(['invalidate', 'set 1', 'set 2'])
     release()
     await Promise.all(pending)
   })
 
-  test.each([
-    ['invalidate', (cache) => cache.invalidate('team', 'gone')],
-    ['clear', (cache) => cache.clear()],
-    ['delete', (cache) => cache.delete('a')],
-    ['set', (cache) => cache.set('a', 2)],
-  ])('does not keep a slow set that a later %s has passed', async (_name, change) => {
-    const { cache, hold, sent, stored } = open()
-    const release = hold('set 1')
-    const slow = cache.set('a', 1, tagged)
-    await sent('set 1')
-    await change(cache)
-    release()
-    await slow
-    expect([stored(), await cache.get('a')]).toEqual([{}, undefined])
-  })
-
-  test('that is the only copy keeps the last value of a key whose order is in doubt', async () => {
-    const { cache, calls, hold, sent, stored } = open({ invalidate: async () => {} })
-    const releases = [hold('set 1'), hold('set 2')]
-    const slow = [cache.set('a', 1), cache.set('b', 2, tagged)]
-    await sent('set 2')
-    await Promise.all([cache.set('a', 3), cache.invalidate('team')])
-    for (const release of releases) release()
-    await Promise.all(slow)
-    expect([stored(), calls.filter((call) => call.startsWith('delete'))]).toEqual([{ a: 3, b: 2 }, []])
-  })
-
-  test('receives one repair for each slow set, even if the repairs overlap', async () => {
-    const set = (_key, value, { tags }) => sleep(tags[0] === 'team' ? 2_600 - 1_000 * value : 300)
-    const { cache, calls } = open({ set })
-    await Promise.all([cache.set('a', 0, tagged), cache.set('a', 1, tagged), cache.invalidate('team')])
-    expect(calls.length).toBeLessThanOrEqual(3)
-  })
-
-  test('receives a repair that is no stronger than the invalidation, with the expiry of the value', async () => {
-    const seen = []
-    const set = (_key, _value, { expiresAt }) => sleep(seen.push(expiresAt) === 1 ? 1_500 : 0)
-    const { cache } = open({ set, invalidate: async (_tags, how) => void seen.push(how) })
-    await Promise.all([cache.set('a', 1, tagged), cache.invalidate('team')])
-    expect(seen.filter((each) => each !== seen[0])).not.toContain('gone')
-    expect(seen.filter((each) => typeof each === 'number' && each !== seen[0])).toEqual([])
-  })
-
-  test("does not keep a load's slow write that a delete has passed", async () => {
+  test.each(changes)('receives a later %s only when a slow set has ended', async (_name, change, result) => {
     const { cache, calls, hold, sent, stored } = open()
     const release = hold('set 1')
-    const loaded = cache.getOrSet('a', () => 1)
+    const slow = cache.set('a', 1, tagged)
     await sent('set 1')
-    await Promise.all([loaded, cache.delete('a')])
+    const changed = change(cache)
+    await sleep(1_300)
+    expect(calls).toEqual(['set 1'])
     release()
-    await vi.waitUntil(() => calls.length === 3, { timeout: 10_000 })
-    await expect.poll(stored).toEqual({})
+    await Promise.all([slow, changed])
+    expect([calls.length, stored(), await cache.get('a')]).toEqual([2, result, result.a])
   })
 
-  test("does not receive a load's slow write again after an invalidation has passed it", async () => {
-    const { cache, calls, hold, stored } = open()
-    const release = hold('set 1')
-    await cache.getOrSet('a', () => 1, tagged)
-    await sleep(1_500)
-    await cache.invalidate('team', 'gone')
-    release()
-    await vi.waitUntil(() => calls.length > 2, { timeout: 10_000 })
-    await expect.poll(stored).toEqual({})
-    expect(calls.filter((call) => call === 'set 1')).toHaveLength(1)
-  })
+  test.each(changes)(
+    "receives a later %s only when a load's write has ended",
+    async (_name, change, result) => {
+      const { cache, calls, hold, sent, stored } = open()
+      const release = hold('set 1')
+      await cache.getOrSet('a', () => 1, tagged)
+      await sent('set 1')
+      const changed = change(cache)
+      await sleep(1_300)
+      expect(calls).toEqual(['set 1'])
+      release()
+      await changed
+      expect([stored(), await cache.get('a')]).toEqual([result, result.a])
+    },
+  )
 
-  test('serves no repaired value whose invalidation has failed', async () => {
-    const invalidate = async (tags) => {
-      if (tags[0] !== 'team') throw new Error('connection reset')
+  test("that hangs has its call aborted, and fails the key's changes until that call has settled", async () => {
+    const signals: AbortSignal[] = []
+    let settle = () => {}
+    const set = (_key, _value, _options, signal) => {
+      signals.push(signal)
+      return new Promise<void>((resolve) => (settle = resolve))
     }
-    const { cache, hold, sent } = open({ invalidate })
-    const release = hold('set 1')
-    const slow = cache.set('a', 1, tagged)
-    await sent('set 1')
-    await cache.invalidate('team', 'gone')
-    release()
-    await expect(slow).rejects.toThrow('connection reset')
-    expect(await cache.get('a')).toBeUndefined()
-  })
+    const { cache, calls } = open({ set })
+    const results = await Promise.allSettled([cache.set('a', 1), cache.delete('a'), cache.clear()])
+    expect(results).toMatchObject(
+      Array(3).fill({ reason: { code: 'tier-failed', outcome: 'indeterminate' } }),
+    )
+    // The other entries must not outlive an invalidation because of one key.
+    expect([signals.map(({ aborted }) => aborted), calls]).toEqual([[true], ['invalidate']])
+    await cache.delete('b')
+    expect(await cache.getOrSet('a', () => 2)).toBe(2)
+    const deleted = cache.delete('a')
+    settle()
+    await deleted
+    expect([signals.length, calls]).toEqual([1, ['invalidate', 'delete b', 'delete a']])
+  }, 60_000)
 
-  test('keeps a later set when an invalidation is repeated for another holder', async () => {
+  test('receives no change again that is repeated for another holder', async () => {
     const { cache, calls, stored } = open()
-    vi.spyOn(cache, 'hasNewHolder').mockImplementation(() => calls.length === 1)
-    await Promise.all([cache.invalidate('team', 'gone'), cache.set('a', 2, tagged)])
-    expect([calls, stored()]).toEqual([['invalidate', 'invalidate', 'set 2'], { a: 2 }])
-  })
-
-  test('keeps a later set when it repairs one that an invalidation has passed', async () => {
-    const { cache, hold, stored } = open()
-    const release = hold('set 1')
-    const slow = cache.set('a', 1, tagged)
-    await cache.clear()
-    await cache.set('b', 2, tagged)
-    release()
-    await slow
-    expect(stored()).toEqual({ b: 2 })
-  })
-
-  test('does not keep a waiting set that an invalidation has passed, nor the previous value', async () => {
-    const { cache, stored } = open()
-    await cache.set('a', 0)
-    let resume = () => {}
-    const revoked = new Promise((resolve) => (resume = resolve))
-    const forbid = vi
-      .spyOn(cache.context.tables.leases, 'forbidStoring')
-      .mockImplementationOnce(() => revoked)
-    const waiting = cache.set('a', 1, tagged)
-    forbid.mockRestore()
+    let checks = 0
+    vi.spyOn(cache, 'hasNewHolder').mockImplementation(() => checks++ % 2 === 0)
     await cache.invalidate('team', 'gone')
-    resume()
-    await waiting
-    expect([stored(), await cache.get('a')]).toEqual([{}, undefined])
+    await cache.delete('a')
+    await cache.set('a', 2, tagged)
+    expect([checks, calls, stored()]).toEqual([6, ['invalidate', 'delete a', 'set 2'], { a: 2 }])
   })
 
-  test('is not read while it holds a value that is being removed', async () => {
-    const { cache, calls, hold, stored } = open()
-    const release = hold('set 1')
-    const slow = cache.set('a', 1, tagged)
-    await cache.invalidate('team', 'gone')
-    const finish = hold('set 1')
-    release()
-    await vi.waitUntil(() => calls.length === 3)
+  test('is not read for a key whose removal is in flight', async () => {
+    const { cache, hold, sent, stored } = open()
+    await cache.set('a', 1, { ttl: 1 })
+    const release = hold('delete a')
+    const deleted = cache.delete('a')
+    await sent('delete a')
+    await expect.poll(() => cache.peek('a')).toBeUndefined()
     expect([stored(), await cache.get('a')]).toEqual([{ a: 1 }, undefined])
-    finish()
-    await slow
+    release()
+    await deleted
+  })
+
+  test('holds up no load while it removes a value that was invalidated during its write', async () => {
+    const { cache, hold, sent } = open()
+    const [release] = [hold('set 1'), hold('delete a')]
+    await cache.getOrSet('a', () => 1, tagged)
+    const invalidated = cache.invalidate('team', 'gone')
+    release()
+    await Promise.all([invalidated, sent('delete a')])
+    expect(await cache.getOrSet('a', () => 2)).toBe(2)
+  })
+
+  test('receives values as they were at the call', async () => {
+    const seen = []
+    const { cache } = open({ set: (_key, value) => sleep(20).then(() => void seen.push({ ...value })) })
+    const page = { title: 'Home' }
+    const stored = [cache.set('a', page), cache.getOrSet('b', () => page)]
+    await vi.waitUntil(() => cache.peek('b'), { interval: 1, timeout: 20_000 })
+    page.title = 'Changed'
+    await Promise.all(stored)
+    await expect.poll(() => seen).toEqual([{ title: 'Home' }, { title: 'Home' }])
   })
 
   test('receives a set without waiting for an invalidation once another one covers it', async () => {
-    const { cache, calls, hold } = open()
+    const { cache, calls, hold, sent } = open()
     const release = hold('invalidate')
     const first = cache.invalidate('team')
     const set = cache.set('a', 1, tagged)
-    await new Promise(setImmediate)
-    const second = cache.invalidate('team')
-    await new Promise(setImmediate)
+    await sent('invalidate')
+    await Promise.all([set, cache.invalidate('team')])
     expect(calls).toEqual(['invalidate', 'set 1', 'invalidate'])
     release()
-    await Promise.all([first, set, second])
+    await first
   })
 
-  test('that answers one call after another is not passed, however long its queue is', async () => {
+  test('that answers one call after another fails no change, however long its queue is', async () => {
     const { cache, calls, hold } = open()
     const releases = Array.from({ length: 8 }, (_, at) => hold(`set ${at}`))
     const changes = [...releases.map((_, at) => cache.set(`key-${at}`, at, tagged)), cache.invalidate('team')]
-    for (const release of releases) await sleep(200).then(release)
+    for (const release of releases) await sleep(800).then(release)
     await Promise.all(changes)
     expect(calls.slice(8)).toEqual(['invalidate'])
-  })
-
-  test('lets a passed set return before the next, which is then written again', async () => {
-    const { cache, calls, hold, sent } = open()
-    const releases = [hold('set 1'), hold('set 2')]
-    const sets = [cache.set('a', 1), cache.set('a', 2)]
-    await sent('set 2')
-    releases[0]()
-    await sets[0]
-    expect(await cache.get('a')).toBe(1)
-    releases[1]()
-    await sets[1]
-    expect([calls, await cache.get('a')]).toEqual([['set 1', 'set 2', 'set 2'], 2])
-  })
+  }, 60_000)
 
   test('makes a failure indeterminate, because the old value is gone', async () => {
     const { cache } = open({ set: () => Promise.reject(new RingspunError('unavailable', 'down')) })
@@ -237,15 +197,16 @@ describe.concurrent('a write-through tier', () => {
 describe.concurrent('a write-behind tier', () => {
   const behind = { writes: { behind: 1 } }
 
-  test('receives a set that follows an invalidation, also a slow one', async () => {
+  test('delays no set behind a slow invalidation, and receives its value afterwards', async () => {
     const { cache, calls, hold, stored } = open(behind)
     const release = hold('invalidate')
-    const changes = [cache.invalidate('team', 'gone'), cache.set('a', 1, tagged)]
+    const invalidated = cache.invalidate('team', 'gone')
+    await cache.set('a', 1, tagged)
     await sleep(1_300)
     expect(calls).toEqual(['invalidate'])
     release()
-    await Promise.all(changes)
-    expect(cache.peek('a')?.value).toBe(1)
+    await invalidated
+    expect(await cache.get('a')).toBe(1)
     await expect.poll(stored).toEqual({ a: 1 })
   })
 
@@ -258,21 +219,21 @@ describe.concurrent('a write-behind tier', () => {
     expect([stored(), await cache.get('a')]).toEqual([{}, undefined])
   })
 
-  test.each([
-    ['delete', (cache) => cache.delete('a'), 'delete a', {}],
-    ['clear', (cache) => cache.clear(), 'invalidate', {}],
-    ['set', (cache) => cache.set('a', 2), 'set 2', { a: 2 }],
-  ])('ends with the result of a %s that has passed a slow flush', async (_name, change, call, result) => {
-    const { cache, calls, hold, sent, stored } = open(behind)
-    const release = hold('set 1')
-    await cache.set('a', 1)
-    await sent('set 1')
-    await change(cache)
-    await sent(call)
-    release()
-    await vi.waitUntil(() => calls.length >= 3)
-    await expect.poll(stored).toEqual(result)
-  })
+  test.each(changes)(
+    'ends with the result of a %s that follows a slow flush',
+    async (_name, change, result) => {
+      const { cache, calls, hold, sent, stored } = open(behind)
+      const release = hold('set 1')
+      await cache.set('a', 1, tagged)
+      await sent('set 1')
+      const changed = change(cache)
+      await sleep(1_300)
+      expect(calls).toEqual(['set 1'])
+      release()
+      await changed
+      await expect.poll(() => [calls.length, stored()]).toEqual([2, result])
+    },
+  )
 
   test.each([
     ['delete a', (cache) => cache.delete('a')],
@@ -290,12 +251,21 @@ describe.concurrent('a write-behind tier', () => {
     await changed
   })
 
-  test('receives a value again at the next flush if it has not responded', async () => {
-    const { cache, hold, sent, stored } = open(behind)
-    hold('set 1')
+  test('receives a value that has waited for a hung call, however long that takes', async () => {
+    const { cache, calls, hold, sent, stored } = open(behind)
+    const release = hold('set 1')
     await cache.set('a', 1)
     await sent('set 1')
-    await cache.set('b', 2)
-    await expect.poll(stored, { timeout: 20_000 }).toEqual({ a: 1, b: 2 })
+    await cache.set('a', 2)
+    await sleep(6_000)
+    release()
+    await sent('set 2')
+    expect([calls, stored()]).toEqual([['set 1', 'set 2'], { a: 2 }])
+  }, 60_000)
+
+  test('receives a loaded value at once, because other threads cannot cancel a buffered one', async () => {
+    const { cache, stored } = open({ writes: { behind: 3_600_000 } })
+    await cache.getOrSet('a', () => 1)
+    await expect.poll(stored).toEqual({ a: 1 })
   })
 })

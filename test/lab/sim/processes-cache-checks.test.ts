@@ -180,11 +180,10 @@ describe('a tier', () => {
     ])
   })
 
-  it('may have the value of a set that was passed only until that set returns', () => {
+  it('must not have the value of a slow set once a later delete has returned', () => {
     const tier = { writes: [[1, 1, 1_200]] }
-    const calls = (at) => [set(1, 1, 1_300), remove(true, 2, 1_100), read('readTier', 1, at)]
-    expect(broken(calls(1_250), { tier })).toEqual([])
-    expect(broken(calls(1_301), { tier })).toEqual(['writes take effect out of call order'])
+    const calls = [set(1, 1, 1_300), remove(true, 2, 1_100), read('readTier', 1, 1_250)]
+    expect(broken(calls, { tier })).toEqual(['writes take effect out of call order'])
   })
 
   it('must keep a set that its thread has called after an invalidation', () => {

@@ -24,6 +24,12 @@ const pinned = [
   1_000_070,
   // A call received another thread's unstored value, although its tag had been invalidated before the call.
   28_277_078,
+  // A read returned an old value from a slow tier.
+  7_601_735,
+  // The first of three overlapping sets outlasted the second.
+  7_002_210,
+  // A key's loads waited for the tier to remove an invalidated value.
+  7_001_573,
 ]
 
 describe.runIf(process.platform === 'linux')('a simulated cache', () => {

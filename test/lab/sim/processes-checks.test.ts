@@ -99,7 +99,7 @@ describe('a call', () => {
     expect(isLate('key', tier(['k'], 1_000, 2_000), tier(undefined, 3_000, Infinity))).toBe(false)
     expect(isLate('cache', tier(['other'], 1_000, 4_000))).toBe(false)
     expect(isLate('key', tier(['other'], 1_000, 4_000))).toBe(true)
-    expect(isLate('key', tier(['k'], 1_000, 4_000, bob))).toBe(true)
+    expect(isLate('key', tier(['k'], 1_000, 4_000, bob))).toBe(false)
     expect(isLate('key', tier(['k'], 0, 2_500), tier(['k'], 1_000, 2_500))).toBe(true)
     expect(isLate(undefined, tier(['k'], 1_000, 4_000))).toBe(true)
   })

@@ -70,7 +70,6 @@ export interface Disturbance {
 /** A period in which a cache was waiting for its tier. */
 export interface TierCall {
   readonly client: Client
-  readonly isDelete: boolean
   readonly space: string
   /** Undefined if the call concerns a tag or the whole cache. */
   readonly keys: readonly string[] | undefined
@@ -140,13 +139,12 @@ export class History {
   }
 
   /** Records that a cache has called its tier. Call the result when the tier has responded. */
-  beginTierCall(client: Client, space: string, keys?: readonly string[], isDelete = false): () => void {
+  beginTierCall(client: Client, space: string, keys?: readonly string[]): () => void {
     const { system } = client.thread
     const call: TierCall = {
       client,
       space,
       keys,
-      isDelete,
       from: system.now,
       until: Number.POSITIVE_INFINITY,
     }
@@ -158,11 +156,11 @@ export class History {
 
   /** Returns the time that a call's bound leaves out for its tier, counted from `from`. */
   tierMs(call: Call, from: Millis): Millis {
-    const { client, space, key, excludesTier, endedAt } = call
+    const { space, key, excludesTier, endedAt } = call
     if (excludesTier === undefined || this.tierCalls.length === 0) return 0
     const invalidating = this.periodOfInvalidations(call)
     const periods = this.tierCalls
-      .filter((each) => each.client === client && each.space === space)
+      .filter((each) => each.space === space)
       .map((each): [from: Millis, until: Millis] =>
         excludesTier === 'key' && each.keys?.includes(key) === false
           ? [Math.max(each.from, invalidating[0]), Math.min(each.until, invalidating[1])]

@@ -4,7 +4,7 @@
 //
 // Invariant: the pinned seed of every entry still shows its fault, so the fix must remove the entry.
 
-import type { Call, History, TierCall } from './history.js'
+import type { Call, History } from './history.js'
 import type { Plan } from './plan.js'
 
 /** What a check has reported, and the run in which it did so. */
@@ -27,48 +27,7 @@ export interface KnownFault {
   matches(evidence: Evidence): boolean
 }
 
-export const knownFaults: readonly KnownFault[] = [
-  {
-    name: 'While three sets of a key overlap in a slow, unordered tier, the first value can outlast the second set.',
-    seed: 7_002_210,
-    checks: ['writes take effect out of call order'],
-    matches: ({ calls: [, second, read], history }) =>
-      second !== undefined && read?.name === 'readTier' && isPassedInTier(second, read, history),
-  },
-  {
-    name: "A key's loads wait for as long as the tier leaves the removal of an invalidated load unanswered.",
-    seed: 7_001_573,
-    checks: ['a call never settles'],
-    matches: ({ calls: [open], history }) => open !== undefined && awaitsRemoval(open, history),
-  },
-]
-
-/** Whether the tier, at the time of the read, was working on a call that had passed the `set`. */
-function isPassedInTier(
-  { client, name, key, startedAt, endedAt }: Call,
-  read: Call,
-  history: History,
-): boolean {
-  return history.tierCalls.some(
-    (each) =>
-      name === 'set' &&
-      each.client === client &&
-      each.keys?.includes(key) &&
-      startedAt < each.from &&
-      each.from < endedAt &&
-      read.startedAt < each.until,
-  )
-}
-
-/** The tier does not know the key of a memoized call. */
-function awaitsRemoval({ space, name, key }: Call, { tierCalls }: History): boolean {
-  const isUnanswered = (each: TierCall) =>
-    each.space === space && each.isDelete && each.until === Number.POSITIVE_INFINITY
-  return (
-    /^(getOrSet|reload|cached)/.test(name) &&
-    tierCalls.some((each) => isUnanswered(each) && (each.keys?.includes(key) ?? name === 'cached'))
-  )
-}
+export const knownFaults: readonly KnownFault[] = []
 
 /** The list describes this build, so it excuses nothing if another `build` is tested. */
 export function knownFaultsOf(build: string | undefined): readonly KnownFault[] {

@@ -20,10 +20,9 @@ export const idleMs: Millis = cleanupMs + pollMs
 const reusedBuffersMax = 5
 /**
  * The places that are meant to keep values. `HotValues` caches them within a budget, a gateway collects the
- * copies for read repair after it has responded, and a write-behind tier has a buffer. A call that a tier has
- * not answered has not ended.
+ * copies for read repair after it has responded, and a write-behind tier has a buffer.
  */
-const keepers = /HotValues\.|SharedReads\.gateway|\.behind\b|TierCall\.write/
+const keepers = /HotValues\.|SharedReads\.gateway|\.behind\b/
 /** Messages that have been sent to a full mailbox wait here, up to `outboxBytesMax`, while its node hangs. */
 const mailboxOverflow = /MailboxWriter\.outbox/
 /** Every value of a workload has a field with this name, which its encoding contains near the start. */

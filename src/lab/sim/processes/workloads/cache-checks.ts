@@ -10,15 +10,7 @@ import { type CacheFacts, isChange, loaderFailure, loaderMsMax } from './cache/f
 import { everyKey } from './cache/key-layout.js'
 import { oversizedBytes } from './cache/recorder.js'
 import { checkExisted, checkStats, checkUnstored } from './cache/result-checks.js'
-import {
-  checkTier,
-  checkTierWaits,
-  isUnordered,
-  tierMsOfLoad,
-  withOtherHost,
-  withoutLateReads,
-  withPassing,
-} from './cache/tier-checks.js'
+import { checkTier, checkTierWaits, isUnordered, tierMsOfLoad, withOtherHost } from './cache/tier-checks.js'
 import { checkRegister, precedes } from './register.js'
 import type { WorkloadContext } from './workload.js'
 
@@ -48,9 +40,8 @@ export function checkCache(context: WorkloadContext, facts: CacheFacts): void {
   for (const [key, own] of byKey) {
     const invalidations = facts.layout.groupsOf(key).flatMap(removals)
     const recorded = [...own, ...invalidations].sort((a, b) => a.start - b.start)
-    const ordered = withOtherHost(recorded, history, facts)
-    const calls = withPassing(ordered, facts)
-    checkOrder(withoutLateReads(ordered, history, facts), context, facts)
+    const calls = withOtherHost(recorded, history, facts)
+    checkOrder(calls, context, facts)
     checkExpiry(own, context, facts)
     if (hasRoom) checkRetention([...calls, ...collisionsOf(key)], losses, context, facts)
     checkSingleFlight(calls, hasRoom, context, facts)

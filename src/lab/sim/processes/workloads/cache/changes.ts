@@ -12,8 +12,6 @@ import { type SimulatedTier, tierFailure } from './simulated-tier.js'
 
 /** A change may take this long after its `timeout` to remove the old value. */
 const removalMs: Millis = 1_000
-/** After this time, the application stops waiting for a change that a silent tier may hold forever. */
-const silenceMsMax: Millis = 9_000
 /** Outside of faults, every process has applied a change of the other host within this time. */
 const announcementMsMax: Millis = 500
 
@@ -86,19 +84,7 @@ export class Changes {
     const { tier } = recorder.facts
     const request = { writes: nothing, extraMs: removalMs, excludesTier: 'key', ...more } as const
     if (tier === undefined) return recorder.call(step, name, act, request)
-    const patiently: Act = (cache, own, call) => Promise.race([act(cache, own, call), giveUpOn(tier, call)])
-    const mayFailWith = this.failuresOf(tier)
-    return recorder.call(step, name, tier.profile.fault === 'silent' ? patiently : act, {
-      ...request,
-      mayFailWith,
-    })
-  }
-
-  /** A change waits for a load that is writing to the tier, and that time counts toward its deadline. */
-  private failuresOf({ profile, callMsMax }: SimulatedTier): string[] {
-    const { timeout = Number.POSITIVE_INFINITY } = this.recorder.context.plan.options
-    const mayOutlastDeadline = profile.fault === 'silent' || 3 * callMsMax > timeout
-    return [...(profile.fault ? [tierFailure] : []), ...(mayOutlastDeadline ? ['deadline', 'expired'] : [])]
+    return recorder.call(step, name, act, { ...request, mayFailWith: failuresOf(tier) })
   }
 
   /** The other host changes the tier. The call lasts until every process must have heard of that. */
@@ -130,11 +116,6 @@ export class Changes {
   }
 }
 
-/** Rejects at a multiple of `silenceMsMax` if the tier has left a call of the client without a response. */
-async function giveUpOn(tier: SimulatedTier, call: Call): Promise<never> {
-  while (call.outcome === 'open') {
-    await call.client.thread.sleep(silenceMsMax)
-    if (tier.isSilentTo(call.client)) throw new Error(tierFailure)
-  }
-  return new Promise(() => {})
+function failuresOf({ profile: { fault } }: SimulatedTier): string[] {
+  return fault === undefined ? [] : fault === 'silent' ? [tierFailure, 'tier-failed'] : [tierFailure]
 }

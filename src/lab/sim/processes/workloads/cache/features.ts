@@ -62,7 +62,7 @@ export function featuresOf({ seed, isWide }: Plan, isKept: boolean): Features {
 }
 
 function tierOf(random: Random): TierProfile {
-  // A change waits for one second for the tier's previous call, so the slow tiers lie on both sides of that.
+  // A slow call outlasts the 600 ms after which a paused thread is passed, and a short `timeout`.
   const setMs = pick(random, [1, 1, 1, 30, 700, 700, 1_200, 1_200])
   const behindMs = pick(random, [undefined, undefined, undefined, undefined, 20, 500])
   // Nobody learns of a buffered write that fails, so a write-behind tier must be reliable.

@@ -8,7 +8,6 @@ import { getOrInsert } from '../../../../../base/maps.js'
 import type { Random } from '../../../../../base/random.js'
 import type { Millis } from '../../../../../base/units.js'
 import type { Tier, TierChange, TierEntry } from '../../../../../client/cache/api/api.js'
-import { voidTag } from '../../../../../client/cache/tier/tier-writer.js'
 import { type Client, type History, nothing } from '../../history.js'
 import type { Thread } from '../../system/thread.js'
 import type { Value } from '../workload.js'
@@ -27,8 +26,6 @@ export interface TierWrite {
   readonly key: string | undefined
   /** The ID of the value, or `nothing` for a removal. */
   readonly id: number
-  /** True for the repair of an overtaken call, which may carry the value of a later one. */
-  readonly isVoid?: boolean
   readonly sentAt: Millis
   /** When the tier responds, whether or not the thread is ready for that. Infinity if it never does. */
   readonly answeredAt: Millis
@@ -90,15 +87,17 @@ export class SimulatedTier {
         readVersions.set(key, version)
         return entry
       },
-      set: (key, value, { expiresAt, tags, isLoaded }) => {
+      set: (key, value, { expiresAt, tags, isLoaded }, signal) => {
         const since = readVersions.get(key)
         const apply = () => {
           if (!isLoaded || !this.hasChanged(key, tags, since)) this.store(key, { value, expiresAt, tags })
         }
-        return this.write(client, key, value.id, setMs, apply, tags.includes(voidTag))
+        return this.write(client, key, value.id, setMs, apply, signal)
       },
-      delete: (key) => this.write(client, key, nothing, removeMs, () => this.store(key, undefined)),
-      invalidate: (tags) => this.write(client, undefined, nothing, removeMs, () => this.invalidate(tags)),
+      delete: (key, signal) =>
+        this.write(client, key, nothing, removeMs, () => this.store(key, undefined), signal),
+      invalidate: (tags, _how, signal) =>
+        this.write(client, undefined, nothing, removeMs, () => this.invalidate(tags), signal),
       ...(isWatched && { watch }),
       ...(behindMs !== undefined && { writes: { behind: behindMs } }),
     }
@@ -138,12 +137,12 @@ export class SimulatedTier {
     id: number,
     ms: Millis,
     apply: () => void,
-    isVoid = false,
+    signal: AbortSignal | undefined,
   ) {
     const fate = this.drawFate(client, ms, Number.POSITIVE_INFINITY)
     const key = stored === undefined ? undefined : this.keys.get(stored)
     const sentAt = client.thread.system.now
-    this.writes.push({ client, key, id, isVoid, sentAt, answeredAt: sentAt + fate.responseMs })
+    this.writes.push({ client, key, id, sentAt, answeredAt: sentAt + fate.responseMs })
     const subject =
       stored === undefined ? 'invalidate' : `${id === nothing ? 'delete' : 'set'}(${key}, ${id})`
     const effect = fate.effectMs === undefined ? 'no effect' : `effect after ${fate.effectMs.toFixed(1)} ms`
@@ -151,14 +150,14 @@ export class SimulatedTier {
     client.thread.system.note(
       `${client.thread.name} tier of ${this.space}: ${subject}, ${effect}, ${response}`,
     )
-    const isDelete = stored !== undefined && id === nothing
-    const end = this.history.beginTierCall(
-      client,
-      this.space,
-      key === undefined ? undefined : [key],
-      isDelete,
-    )
-    return this.perform(client, fate, apply).finally(end)
+    const end = this.history.beginTierCall(client, this.space, key === undefined ? undefined : [key])
+    const responded = this.perform(client, fate, apply)
+    // Half of the silent calls end when they are aborted. The others block their keys for good.
+    const obeys = !Number.isFinite(fate.responseMs) && this.writes.length % 2 === 0
+    const aborted = new Promise<void>((_, reject) => {
+      if (obeys) signal?.addEventListener('abort', () => reject(new Error(tierFailure)))
+    })
+    return Promise.race([responded, aborted]).finally(end)
   }
 
   private hasChanged(key: string, tags: readonly string[], since: number | undefined): boolean {
@@ -192,10 +191,5 @@ export class SimulatedTier {
   announce(change: TierChange): void {
     for (const [changed, thread] of this.watchers)
       thread.post(this.random(), () => this.watchers.has(changed) && changed(change))
-  }
-
-  /** Whether the tier has left a write of this client without a response. */
-  isSilentTo(client: Client): boolean {
-    return this.writes.some((write) => write.client === client && !Number.isFinite(write.answeredAt))
   }
 }

@@ -1,40 +1,34 @@
-// The guarantees of a cache with a tier. The tier ends up with each value that nothing has superseded, and no
-// change waits for a later one. That the tier keeps no old value follows from the checks of all reads, which
-// include those of the other host.
+// The guarantees of a cache with a tier. The tier ends up with each value that nothing has superseded, a key
+// has one call at a time, and no change waits for a later one. That the tier keeps no old value follows from
+// the checks of all reads, which include those of the other host.
 
 import { getOrInsert } from '../../../../../base/maps.js'
 import type { Millis } from '../../../../../base/units.js'
 import { declareConditions } from '../../conditions.js'
-import { type Call, type Client, type History, nothing } from '../../history.js'
+import type { Call, Client, History, TierCall } from '../../history.js'
 import { precedes } from '../register.js'
 import { idOf, type WorkloadContext } from '../workload.js'
-import { type CacheFacts, isChange } from './facts.js'
+import type { CacheFacts } from './facts.js'
 import { type SimulatedTier, type TierWrite, tierFailure } from './simulated-tier.js'
 
 const count = declareConditions(
   'a change waited behind a tier',
-  'a change passed a slow call of a tier',
+  "a change waited behind another process's call of a tier",
   'a tier failed a change',
   'a tier never responded',
   'a write-behind tier received a value',
 )
 
-/** A call of a tier that takes this long lets later changes pass. A load waits as long for its write. */
-const turnMs: Millis = 1_000
 const slackMs: Millis = 100
 
-/** A load reads the tier, writes its value, and may remove that value again. */
+/** A load reads the tier, and so does a load for which it has waited. */
 export function tierMsOfLoad(tier: SimulatedTier | undefined): Millis {
-  return tier === undefined ? 0 : 2 * tier.callMsMax + Math.min(turnMs, tier.callMsMax)
+  return tier === undefined ? 0 : 2 * tier.callMsMax
 }
 
 /** The tier has an acknowledged value after this time. A buffered one may wait for the previous write. */
 export function flushMsMax({ profile, callMsMax }: SimulatedTier): Millis {
   return profile.behindMs === undefined ? 0 : 2 * (profile.behindMs + callMsMax) + slackMs
-}
-
-function isSlow({ sentAt, answeredAt }: TierWrite): boolean {
-  return answeredAt - sentAt >= turnMs
 }
 
 /** A copy of a change that has a client of its own, so that it is outside the order of its thread's calls. */
@@ -55,44 +49,6 @@ export function withOtherHost(calls: readonly Call[], history: History, { foreig
     // A process that is paused or has lost its holder learns of the change later, or never.
     const isKnown = history.during(call.startedAt, Number.POSITIVE_INFINITY).length === 0
     return unordered(isKnown ? call : { ...call, outcome: 'indeterminate' })
-  })
-}
-
-/** A change that later ones have passed may leave its key without a value, whatever the call order. */
-export function withPassing(calls: readonly Call[], { tier }: CacheFacts): readonly Call[] {
-  const slow = tier?.writes.filter(isSlow) ?? []
-  if (slow.length === 0) return calls
-  const mayBePassed = (call: Call) =>
-    slow.some(
-      ({ client, key = call.key, sentAt }) =>
-        client === call.client && key === call.key && sentAt >= call.startedAt && sentAt <= call.endedAt,
-    )
-  return calls.map((call) => (isChange(call) && mayBePassed(call) ? unordered(call) : call))
-}
-
-/**
- * A write that the tier answers more than a second after its call may have been passed. Its value can then be
- * read until the cache has removed or replaced it. Returns the calls without those reads.
- */
-export function withoutLateReads(
-  calls: readonly Call[],
-  history: History,
-  { tier }: CacheFacts,
-): readonly Call[] {
-  if (tier === undefined) return calls
-  const sources = new Map(calls.filter(({ writes }) => writes).map((call) => [call.writes, call]))
-  const answers = new Map(
-    tier.writes.filter(({ id }) => sources.has(id)).map((each) => [each.id, each.answeredAt]),
-  )
-  return calls.filter((read) => {
-    const source = sources.get(read.found?.[0])
-    const answeredAt = answers.get(source?.writes ?? nothing) ?? 0
-    if (source === undefined || answeredAt < source.startedAt + turnMs) return true
-    // A later `set` that is in the tier by then writes its value again, instead of a removal.
-    const repairs = ({ name, client, start, end }: Call) =>
-      name === 'set' && client === source.client && start < source.end && end > read.start
-    if (tier.profile.behindMs === undefined) return read.start > source.end && !calls.some(repairs)
-    return read.startedAt > answeredAt + flushMsMax(tier) && history.isCalm(read)
   })
 }
 
@@ -140,6 +96,7 @@ function hasFlushed(client: Client, { calls }: History): boolean {
 /** Once the tier has stored its value, a `set` must not sit out a write that was sent only after that. */
 export function checkTierWaits({ history, space, fail }: WorkloadContext, { tier }: CacheFacts): void {
   if (tier === undefined) return
+  checkOneCall(history, space, fail)
   const sets = new Map<number | undefined, Call>()
   for (const call of history.calls)
     if (call.space === space && call.name === 'set') sets.set(call.writes, call)
@@ -155,26 +112,36 @@ export function checkTierWaits({ history, space, fail }: WorkloadContext, { tier
     }
     const others = byKey.get(own.key)?.filter((other) => other !== own) ?? []
     const isOtherSet = ({ id, client }: TierWrite) => sets.has(id) && id !== own.id && client === own.client
-    countWaits(history, set, own, others.filter(isOtherSet))
-    const meanwhile = others.filter(
-      ({ sentAt, answeredAt }) => sentAt < set.endedAt && answeredAt > own.answeredAt,
-    )
-    // A set may also wait for the repair of its own write, and for a load that is writing to the tier.
-    const areOfOtherSets = meanwhile.every(({ id, isVoid }) => sets.has(id) && id !== own.id && !isVoid)
-    if (!areOfOtherSets || !history.isCalm(set)) continue
-    const later = meanwhile.find(
-      (other) => isOtherSet(other) && isSlow(other) && other.sentAt > own.answeredAt,
-    )
+    countWaits(history, set, own, others)
+    if (!history.isCalm(set)) continue
+    const later = others.find((other) => isOtherSet(other) && other.sentAt > own.answeredAt)
     if (later !== undefined && set.outcome !== 'open' && set.endedAt >= later.answeredAt)
       fail('a change waits for a later one', set, sets.get(later.id) as Call)
   }
 }
 
-/** `others` are the writes of the thread's other sets of that key. */
+/** Only a thread that has stopped, or has yet to reach the next holder, can be passed by another one. */
+function checkOneCall(history: History, space: string, fail: WorkloadContext['fail']): void {
+  const byKey = new Map<string, TierCall[]>()
+  for (const call of history.tierCalls) {
+    const [key] = call.keys ?? []
+    if (call.space !== space || key === undefined) continue
+    const open = getOrInsert(byKey, key, () => []).filter(({ until }) => until > call.from)
+    const passed = open.find(
+      ({ client, from }) => client === call.client || history.during(from, call.from).length === 0,
+    )
+    if (passed !== undefined)
+      fail('a key has two calls in its tier', `${key}, sent at ${passed.from} and at ${call.from} ms`)
+    byKey.set(key, [...open, call])
+  }
+}
+
+/** `others` are the other writes of the key. */
 function countWaits(history: History, set: Call, own: TierWrite, others: readonly TierWrite[]): void {
-  const ahead = others.filter(({ sentAt, answeredAt }) => sentAt <= own.sentAt && answeredAt > set.startedAt)
-  if (ahead.length > 0 && own.sentAt > set.startedAt) count(history, 'a change waited behind a tier')
-  if (ahead.some(({ answeredAt }) => answeredAt > own.sentAt))
-    count(history, 'a change passed a slow call of a tier')
+  for (const { client, sentAt, answeredAt } of others) {
+    if (sentAt > own.sentAt || answeredAt <= set.startedAt || own.sentAt <= set.startedAt) continue
+    count(history, 'a change waited behind a tier')
+    if (client !== own.client) count(history, "a change waited behind another process's call of a tier")
+  }
   if (set.error?.message === tierFailure) count(history, 'a tier failed a change')
 }
