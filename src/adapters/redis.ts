@@ -102,9 +102,7 @@ class RedisTier<T> implements Tier<T> {
   async get(key: string, signal: AbortSignal): Promise<TierEntry<T> | undefined> {
     const { log } = this
     this.found.delete(key)
-    const [stored] = await this.load(signal, () =>
-      Promise.all([this.redis.send(['GET'], this.keyOf(key)) as Promise<Buffer | null>, log.read()]),
-    )
+    const [stored] = await this.load(signal, () => Promise.all([this.readRecord(key), log.read()]))
     this.found.set(key, { version: Buffer.from(stored?.subarray(0, versionBytes) ?? []), epoch: log.epoch })
     if (this.found.size > foundMax) this.found.delete(this.found.keys().next().value as string)
     const record = stored === null ? undefined : decodeRecord(stored)
@@ -113,7 +111,22 @@ class RedisTier<T> implements Tier<T> {
     return { value: record.value as T, expiresAt, tags }
   }
 
-  async set(key: string, value: T, { expiresAt, tags, isLoaded }: TierSetOptions): Promise<void> {
+  /** Another program's hash, list or other value counts as absent, so a load replaces it. */
+  private async readRecord(key: string): Promise<Buffer | null> {
+    try {
+      return (await this.redis.send(['GET'], this.keyOf(key))) as Buffer | null
+    } catch (error) {
+      if (String(error).includes('WRONGTYPE')) return null
+      throw error
+    }
+  }
+
+  async set(
+    key: string,
+    value: T,
+    { expiresAt, tags, isLoaded }: TierSetOptions,
+    signal?: AbortSignal,
+  ): Promise<void> {
     const encoded = encodeValue(value, 'auto', Number.POSITIVE_INFINITY)
     const writeAt = (epoch: bigint) => ({
       record: encodeRecord({ writer: this.writer, expiresAt, tags, epoch }, encoded),
@@ -125,6 +138,7 @@ class RedisTier<T> implements Tier<T> {
         const { log } = this
         // Update the epoch first, because the value is newer than all invalidations so far.
         await log.read()
+        signal?.throwIfAborted()
         try {
           await this.values.store(redisKey, writeAt(log.epoch), deadline)
         } catch (error) {
@@ -143,8 +157,8 @@ class RedisTier<T> implements Tier<T> {
     await this.load(undefined, (deadline) => this.values.store(redisKey, write, deadline))
   }
 
-  async delete(key: string): Promise<void> {
-    await this.remove({ keys: [key] }, () => this.writeTombstone(key))
+  async delete(key: string, signal?: AbortSignal): Promise<void> {
+    await this.remove({ keys: [key] }, signal, () => this.writeTombstone(key))
   }
 
   private writeTombstone(key: string): Promise<void> {
@@ -157,19 +171,31 @@ class RedisTier<T> implements Tier<T> {
     return writeTombstone(this.redis, this.keyOf(key), record)
   }
 
-  async invalidate(tags: readonly string[] | undefined, how: 'stale' | 'gone'): Promise<void> {
-    await this.remove({ tags: tags ?? 'all', how }, () => this.log.append({ tags, how }))
+  async invalidate(
+    tags: readonly string[] | undefined,
+    how: 'stale' | 'gone',
+    signal?: AbortSignal,
+  ): Promise<void> {
+    await this.remove({ tags: tags ?? 'all', how }, signal, () => this.log.append({ tags, how }))
   }
 
   /**
    * Sends a removal. The watcher ignores this process's own writes, so a removal that ends after its call has
-   * failed is reported to the cache from here.
+   * failed is reported to the cache from here. An abort does not end a command that has been sent,
+   * because the cache would then free the key.
    */
-  private async remove(change: TierChange, send: () => Promise<void>): Promise<void> {
+  private async remove(
+    change: TierChange,
+    signal: AbortSignal | undefined,
+    send: () => Promise<void>,
+  ): Promise<void> {
     let hasFailed = false
-    const reportIfLate = () => hasFailed && this.changed?.(change)
+    const reportIfLate = () => (hasFailed || signal?.aborted) && this.changed?.(change)
     try {
-      await this.request(() => send().finally(reportIfLate))
+      await this.request(() => {
+        signal?.throwIfAborted()
+        return send().finally(reportIfLate)
+      })
     } catch (error) {
       hasFailed = true
       throw error

@@ -165,7 +165,8 @@ function ioredisClusterCommands(client: IoredisCluster): RedisCommands {
       return Array.from(masters, (address) => ioredisServer(address, () => nodeAt(address)))
     },
     cluster: {
-      sendTo: async (address, [name = '', ...args]) => nodeAt(address).callBuffer(name, ...args),
+      sendTo: async (address, [name = '', ...args]) =>
+        masterCaller(nodeAt(address)).callBuffer(name, ...args),
       addressOf(announced) {
         const { natMap } = client.options
         const target = typeof natMap === 'function' ? natMap(announced) : natMap?.[announced]
@@ -199,6 +200,8 @@ function ioredisServer(address: string, clientOf: () => Ioredis): RedisServer {
     async connect(connectTimeout, ended) {
       const connection = clientOf().duplicate({
         protocol: 2,
+        replyMapping: 'legacy',
+        enableAutoPipelining: false,
         keyPrefix: '',
         lazyConnect: true,
         connectTimeout,
