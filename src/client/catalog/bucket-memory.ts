@@ -2,8 +2,10 @@
 // (storage/buffer/pools.ts).
 
 import { RingspunError } from '../../base/errors.js'
+import { cacheBucketPrefix, outcomesBucket } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
 import type { NodeId } from '../../base/units.js'
+import { footprintBytes } from '../../storage/buffer/layout.js'
 import { emptyPool, type PoolUse, poolUse } from '../../storage/buffer/pools.js'
 import type { BucketProperties } from '../api/api.js'
 import { memoryForLimits } from '../arguments/default-sizes.js'
@@ -11,6 +13,7 @@ import { describe } from '../arguments/keys.js'
 
 /** The fraction of all memory that buckets can reserve. The rest is left for buckets without a budget. */
 const shareMax = 0.75
+const outcomeShare = 1 / 16
 
 export function checkMemory(value: unknown): number {
   const min = limits.bucketMemoryMin
@@ -68,6 +71,20 @@ export function nodeLimits(
   const sum = limited.reduce((total, [, memory]) => total + memory, 0)
   const scale = Math.min(1, (nodes * nodeBytes * shareMax) / sum)
   return limited.map(([name, memory]) => [name, Math.floor((memory * scale) / nodes)])
+}
+
+/**
+ * Adds a limit for the results that loads pass to other threads, if a cache has a budget. Those that are too
+ * large for that budget then evict only each other. The limit has room for the largest value.
+ */
+export function withOutcomeLimit(
+  given: readonly (readonly [bucket: string, bytes: number])[],
+  { memory, valueBytesMax }: { readonly memory: number; readonly valueBytesMax: number },
+): (readonly [bucket: string, bytes: number])[] {
+  const isNeeded = given.some(([name]) => name.startsWith(cacheBucketPrefix))
+  if (!isNeeded || given.length >= limits.bucketsWithMemoryMax) return [...given]
+  const bytes = Math.max(memory * outcomeShare, footprintBytes(valueBytesMax + 2 * limits.keyBytesMax))
+  return [...given, [outcomesBucket, Math.floor(Math.min(bytes, memory * (1 - shareMax)))]]
 }
 
 /**

@@ -3,6 +3,7 @@
 import { cacheBucketPrefix } from '../../base/internal-key.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { declaredIndexes } from '../../client/arguments/indexes.js'
+import { withOutcomeLimit } from '../../client/catalog/bucket-memory.js'
 import type { Buckets } from '../../client/catalog/buckets.js'
 import type { Given } from '../../client/catalog/given-properties.js'
 import { wall } from '../../runtime/threads/clock.js'
@@ -75,7 +76,7 @@ export class NodeSettings {
 
   /** Tells the nodes how much of their memory each bucket may use. */
   sendMemoryLimits(nodes: readonly NodeId[] = this.nodes()): void {
-    const wanted = this.buckets.memoryLimits(this.nodes().length)
+    const wanted = withOutcomeLimit(this.buckets.memoryLimits(this.nodes().length), this.buckets.settings)
     void this.callNodes(nodes, (control) => control.limitMemory(wanted))
   }
 
