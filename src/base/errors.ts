@@ -121,7 +121,7 @@ export const errorTable = {
     'check what the work has done, because another owner may have run at the same time; raise `ttl` if the work blocks the event loop',
   ),
   'tier-failed': indeterminate(
-    "check the server behind the cache's shared tier, then repeat the change; loaders keep working without that server",
+    "check the server behind the cache's shared tier, then repeat the change; a cache's `getOrSet` works without that server, but an adapter's `set` does not",
   ),
   'home-pending': indeterminate(
     'do not repeat the write: it is stored on this host and will be replicated as soon as the home responds (status().home shows the cause of the delay)',

@@ -22,6 +22,7 @@ import { checkClusterOptions } from '../../dist/client/arguments/options.js'
 import { fewKeysMax, narrowListingsMin } from '../../dist/client/bucket/list-demand.js'
 import { limitDefault as rangeLimit } from '../../dist/client/bucket/range-query.js'
 import { limitDefault as scanLimit } from '../../dist/client/bucket/scan.js'
+import { tierSilenceMsMax } from '../../dist/client/cache/changes/tier-waits.js'
 import { storeWaitMsMax } from '../../dist/client/cache/loading/batch-stores.js'
 import { tierGetMsMax } from '../../dist/client/cache/loading/tier-get.js'
 import { closeGraceMs } from '../../dist/client/cache/thread/calls.js'
@@ -191,6 +192,7 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
   'docs/guides/hosts.md': [
     ['stream of the last #', entriesMax],
     ['takes over # ms', tierGetMsMax],
+    ['which happens after # seconds', tierSilenceMsMax / 1_000],
     ['as fresh for longer than # seconds', verifyEveryMs / 1_000],
     ['which is # seconds by default', (verifyEveryMs + 2 * tierTimeoutMsDefault) / 1_000],
     ['beyond `maxmemory` for # seconds', tombstoneWhenFullMs / 1_000],

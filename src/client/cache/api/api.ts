@@ -347,20 +347,23 @@ export interface CacheStats {
  * A second-level store behind a cache. If its `get` or `set` fails during a load, the load continues. The
  * cache's own `set`, `delete`, `invalidate` and `clear` fail if the tier does. Keys are strings with one
  * character per byte.
+ *
+ * A key has one write at a time. The `signal` of a write is aborted after five seconds without a response.
+ * The key's later changes fail until that call has settled, and it must have no effect afterwards.
  */
 export interface Tier<T> {
   /** Reads an entry, or returns `undefined` on a miss. */
   get(key: string, signal: AbortSignal): Promise<TierEntry<T> | undefined>
-  /** Stores a value that was loaded or set on this host. After a slow call, it may be repeated. */
-  set?(key: string, value: T, options: TierSetOptions): Promise<void>
+  /** Stores a value that was loaded or set on this host. */
+  set?(key: string, value: T, options: TierSetOptions, signal: AbortSignal): Promise<void>
   /** Removes one entry. */
-  delete?(key: string): Promise<void>
+  delete?(key: string, signal: AbortSignal): Promise<void>
   /**
    * Invalidates all entries with any of these tags, or all entries if `tags` is undefined. The cache's
    * `invalidate` and `clear` require this method. If a tier has it, `get` must return the tags that `set`
    * received, or memoized functions ignore the tier's values.
    */
-  invalidate?(tags: readonly string[] | undefined, how: 'stale' | 'gone'): Promise<void>
+  invalidate?(tags: readonly string[] | undefined, how: 'stale' | 'gone', signal: AbortSignal): Promise<void>
   /**
    * Subscribes to changes, and returns a function that unsubscribes. The tier calls `changed` for each change
    * made by another process. It calls `lost` when changes may have been missed, both on disconnect and on
@@ -375,7 +378,7 @@ export interface Tier<T> {
   ): () => void
   /**
    * With `'through'`, the cache's `set` waits for the tier. With `{ behind }`, the tier receives a key's
-   * latest value within that many milliseconds. Removals are always applied immediately.
+   * latest value within that many milliseconds. Removals and loaded values are sent at once.
    * @defaultValue 'through'
    */
   readonly writes?: 'through' | { readonly behind: Millis } | undefined

@@ -3,7 +3,7 @@
 // trip per call.
 //
 // Invariant: a key has at most one change in progress. Leases, tiers, retries and a change of holder
-// therefore cannot reorder its changes. Only a slow call of a tier is passed (tier/tier-order.ts).
+// therefore cannot reorder its changes.
 
 import { AsyncResource } from 'node:async_hooks'
 import { getOrInsert } from '../../../base/maps.js'
@@ -62,37 +62,32 @@ class ChangeLine extends Line {
 
 /** The time during which a change is in progress. */
 export class KeyTurn {
-  /** True if the key's next change has started, although this one is still waiting for the tier. */
-  isPassed = false
   line: ChangeLine | undefined
-  /** Set while the change waits for the tier. It resolves when the next change may start. */
-  passable: (() => Promise<void>) | undefined
-  onPassed: (() => void) | undefined
+  isInTier = false
 
   constructor(readonly deadlines: readonly CallDeadline[]) {}
 
-  /** Waits for a call of the tier. That time counts neither for this change nor for those behind it. */
-  async inTier(call: Promise<void>, passable: () => Promise<void>): Promise<void> {
-    const all = () => this.deadlines.concat(this.line?.deadlines ?? [])
-    for (const deadline of all()) deadline.suspend(now())
-    this.passable = passable
-    if (this.line?.steps.length) this.passWhenSlow()
-    try {
-      await call
-    } finally {
-      this.passable = undefined
-      for (const deadline of all()) deadline.resume(now())
-    }
+  get isLate(): boolean {
+    return !this.isInTier && this.deadlines.every((deadline) => now() >= deadline.endsAt(now()))
   }
 
-  passWhenSlow(): void {
-    const { passable } = this
-    void passable?.().then(() => this.passable === passable && !this.isPassed && this.onPassed?.())
+  /** Waits for a call of the tier. That time counts neither for this change nor for those behind it. */
+  inTier(call: Promise<void>): Promise<void> {
+    this.setInTier(true)
+    return call.finally(() => this.setInTier(false))
+  }
+
+  setInTier(isInTier: boolean): void {
+    if (isInTier === this.isInTier) return
+    this.isInTier = isInTier
+    for (const deadline of this.deadlines.concat(this.line?.deadlines ?? []))
+      if (isInTier) deadline.suspend(now())
+      else deadline.resume(now())
   }
 }
 
-/** How the previous change of a key has ended. A `set` that has been passed is only in the tier so far. */
-type Ending = 'applied' | 'failed' | 'in-tier'
+/** How the previous change of a key has ended. */
+type Ending = 'applied' | 'failed'
 
 export class ChangeQueue {
   /** Counts the invalidations that this thread has called while a change was in progress. */
@@ -121,21 +116,14 @@ export class ChangeQueue {
     return this.lines.has(`${cache}\0${text}`)
   }
 
-  /** Starts the key's next change when this one has ended, or has been passed. */
+  /** Starts the key's next change when this one has ended. */
   private hold(line: ChangeLine, change: KeyChange, turn: KeyTurn, applied: Promise<unknown>): void {
     line.turn = turn
     turn.line = line
-    turn.onPassed = () => {
-      turn.isPassed = true
-      turn.line = undefined
-      for (const deadline of turn.deadlines) deadline.leaveLine()
-      for (const deadline of line.deadlines) deadline.resume(now())
-      this.startNext(line, change.isDelete ? 'applied' : 'in-tier')
-    }
     const end = (ending: Ending) => {
       change.deadline.end(ending === 'applied')
       change.onDone?.()
-      if (!turn.isPassed) this.startNext(line, ending)
+      this.startNext(line, ending)
     }
     applied.then(
       () => end('applied'),
@@ -193,8 +181,7 @@ function enqueue(line: ChangeLine, change: KeyChange): Promise<boolean | undefin
     settlers = { resolve, reject }
   })
   deadline.line = line
-  if (turn?.passable !== undefined && !turn.isPassed) deadline.suspend(now())
-  if (steps.length === 0) turn?.passWhenSlow()
+  if (turn?.isInTier) deadline.suspend(now())
   const caller = { deadline, isRepeat, outcome, ...(settlers as Settlers) }
   // In the holder, the change in progress may be a later one of another client.
   if (deadline.earliestEnd < (turn?.deadlines.at(-1)?.earliestEnd ?? 0)) keepDeadline(caller)
@@ -227,7 +214,7 @@ function start({ change, callers, context }: Step, turn: KeyTurn, previous: Endi
     // If the sets between several deletes have failed, only the first delete can have found a value.
     const findsNothing = isRepeat || (at > 0 && previous === 'failed')
     const resultOf = (existed: boolean | undefined) =>
-      change.isDelete ? !findsNothing && (existed === true || previous === 'in-tier') : undefined
+      change.isDelete ? !findsNothing && existed === true : undefined
     applied.then((existed) => resolve(resultOf(existed)), reject)
   }
   return applied

@@ -79,7 +79,8 @@ export function successOf<T>(
     token?.mayWriteTier === false
   )
     return { type: 'entry', entry }
-  const stable = loaded.snapshot === undefined ? value : (entry.value as T)
+  // The application may change its object before the tier reads it.
+  const stable = entry.value as T
   const shared = token === undefined ? stable : (token.wrap(stable) as T)
   return { type: 'entry', entry, forTier: tierWrite(shared, head, [...tags, ...prefixes], true) }
 }

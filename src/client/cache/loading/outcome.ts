@@ -21,6 +21,7 @@ import type { TierWrite } from '../tier/tier-writer.js'
 import { type InternalOptions, tokenOf } from './internal-tags.js'
 import { decodeFailure, encodeFailure, isUncacheable, withCacheKey, withCacheRemedy } from './loader-error.js'
 import { keepOriginal } from './original-errors.js'
+import { startTierWrite } from './tier-store.js'
 
 /** The parts of a cache that a load uses. The load keeps them until it finishes. */
 export interface LoadContext<T> {
@@ -109,6 +110,8 @@ interface StoreOptions {
   readonly onStoring: () => void
   /** Called when the node's write of a value has ended. */
   readonly onWritten?: (() => void) | undefined
+  /** Called when only the tier is left to wait for, which needs no lease. */
+  readonly onStored?: () => void
 }
 
 /** Stores the value, or otherwise publishes the outcome for waiting threads. */
@@ -117,7 +120,7 @@ export async function storeOutcome<T>(
   request: StoredKey & { readonly options?: InternalOptions },
   lease: Lease,
   outcome: LoadOutcome<T>,
-  { hasFailedBefore, stallMs, onStoring, onWritten }: StoreOptions,
+  { hasFailedBefore, stallMs, onStoring, onWritten, onStored }: StoreOptions,
 ): Promise<void> {
   const { entries, changes, tables } = context
   const { key, text, options } = request
@@ -158,22 +161,20 @@ export async function storeOutcome<T>(
   if (!tables.mayStore(lease)) return
   // A `delete` waits for this write, and then finds the outcome and removes it.
   if (outcome.type !== 'entry') return entries.writeOutcome(text, entry)
-  const wasRevoked = async () => {
-    if (mayBeOutdated()) await tables.catchUp()
-    return !tables.leases.isValid(lease)
-  }
   const writeIfValid = () => tables.mayStore(lease) && entries.write(key, entry)
-  const inTier = storeInTier(context, request, outcome, wasRevoked)
+  const inTier = storeInTier(context, request, outcome, lease)
   const removed = hasFailedBefore ? changes.removeOutcome(text) : undefined
   const relayed = hasLaterSteps ? inHolder(false) : undefined
   const written = relayed?.then((isStored) => isStored || writeIfValid()) ?? entries.write(key, entry)
   if (onWritten !== undefined) written.then(onWritten, onWritten)
-  const [isWritten] = await Promise.all([written, removed, inTier])
+  const [isWritten, , tierWrite] = await Promise.all([written, removed, inTier])
   if (!isWritten) context.counts.count('droppedFills')
   if (!isWritten || isLarge) await shareIfAwaited(context, text, lease, entry)
+  onStored?.()
+  await tierWrite?.written
 }
 
-/** The outcome has another key than the entry, so it is outside the budget, and usually on another node. */
+/** The outcome has another key than the entry, usually on another node, and a pool of its own. */
 async function shareIfAwaited<T>(
   { entries, tables }: LoadContext<T>,
   text: string,
@@ -212,24 +213,21 @@ function mayOutliveInvalidation<T>(
   return entry.freshUntil(cacheWall(), tables.invalidations, scopeSlots) === Number.NEGATIVE_INFINITY
 }
 
-/**
- * Writes a loaded value to the tier. The tier does not know the invalidation numbers, so it must not be left
- * with a value that was invalidated during the load.
- */
-async function storeInTier<T>(
-  context: LoadContext<T>,
+/** The tier does not know the invalidation numbers, so it receives no value that is void. */
+function storeInTier<T>(
+  { name, entries, tables, scopeSlots, ownTier }: LoadContext<T>,
   { key, text }: StoredKey,
   { entry, forTier }: Extract<LoadOutcome<T>, { type: 'entry' }>,
-  wasRevoked: () => Promise<boolean>,
-): Promise<void> {
-  const tier = context.ownTier()
-  const isVoid = () => entry.isVoid(context.tables.invalidations, context.scopeSlots)
-  if (tier === undefined || forTier === undefined || isVoid()) return
-  await tier.keep(text, forTier)
-  const isLate = await wasRevoked()
-  if (isLate || isVoid()) await tier.removeVoid(text)
-  // Another thread may have copied the value from the tier in the meantime.
-  if (isLate) await context.entries.fence(key)
+  lease: Lease,
+): ReturnType<typeof startTierWrite> | undefined {
+  const tier = ownTier()
+  if (tier === undefined || forTier === undefined) return undefined
+  return startTierWrite(tier.writer, text, forTier, {
+    cache: name,
+    mayStore: () => tables.mayStore(lease),
+    isVoid: () => entry.isVoid(tables.invalidations, scopeSlots),
+    fence: () => entries.fence(key),
+  })
 }
 
 /** Encodes an uncached value for the calls in other threads. They receive an error if encoding fails. */

@@ -11,12 +11,14 @@ import { within } from '../../../runtime/threads/within.js'
 import type { KeyInput } from '../../api/api.js'
 import { noOptions } from '../../arguments/option-checks.js'
 import { tierFailed } from '../../cluster/diagnostics.js'
-import { keptFrom, type TierLink } from '../tier/tier-link.js'
+import { storingStallMs } from '../thread/heartbeat.js'
+import type { TierLink } from '../tier/tier-link.js'
 import { storeWaitMsMax } from './batch-stores.js'
 import { type CacheContext, isUsable, stateOf } from './context.js'
-import { foregroundStallMs, startRenewing, storingStallMs } from './lease-heartbeat.js'
+import { foregroundStallMs, startRenewing } from './lease-heartbeat.js'
 import { successOf } from './loaded-entry.js'
 import { type LoadSuccess, storeOutcome } from './outcome.js'
+import { keptFrom } from './tier-load.js'
 
 /** How long a `get` waits for the tier, unless the cache's `timeout` is shorter. */
 export const tierGetMsMax: Millis = 2_000

@@ -4,8 +4,8 @@
 
 import type { Millis } from '../../../base/units.js'
 import { cacheWall } from '../../../runtime/threads/clock.js'
-import type { KeepOptions } from '../api/api.js'
-import { type FoundEntry, keptFrom, type TierLink } from '../tier/tier-link.js'
+import type { KeepOptions, TierEntry } from '../api/api.js'
+import type { FoundEntry, TierLink } from '../tier/tier-link.js'
 import { type InternalOptions, isTokenLoad, needsPlainTag, tokenOf } from './internal-tags.js'
 
 /** A hit refreshes a token at half of its lifetime, so the tier's copy must have clearly more than that. */
@@ -15,6 +15,16 @@ interface TierValue<T> {
   readonly value: T
   /** The entry's lifetime and tags, or undefined if the value must be written again with a new lifetime. */
   readonly kept: KeepOptions | undefined
+}
+
+/** Returns the lifetime and tags of a tier's entry, or undefined unless it expires after `newerThan`. */
+export function keptFrom(known: TierEntry<unknown> | undefined, newerThan: Millis): KeepOptions | undefined {
+  if (known === undefined) return undefined
+  const { expiresAt = Number.POSITIVE_INFINITY, tags } = known
+  const ttl = expiresAt - cacheWall()
+  // The value may have expired in transit, or while it was waiting to be written.
+  if (!(expiresAt > newerThan && ttl > 0)) return undefined
+  return { ttl: known.expiresAt === undefined ? undefined : ttl, tags }
 }
 
 /** Resolves to undefined if the loader must run. A value is used only if it expires after `newerThan`. */

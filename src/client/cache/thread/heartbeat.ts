@@ -6,6 +6,8 @@ import type { Millis } from '../../../base/units.js'
 import { clearInterval, setInterval } from '../../../runtime/threads/clock.js'
 
 export const heartbeatMs: Millis = 250
+/** While a thread stores a result or writes to a tier, the key's changes wait this long for a renewal. */
+export const storingStallMs: Millis = 600
 
 export class Heartbeat {
   private readonly tasks = new Set<() => void>()

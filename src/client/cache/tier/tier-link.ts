@@ -5,21 +5,14 @@
 // application has replaced or removed.
 
 import { RingspunError } from '../../../base/errors.js'
-import { getOrInsert } from '../../../base/maps.js'
-import { withinOn } from '../../../base/retry.js'
-import type { Millis } from '../../../base/units.js'
 import type { How } from '../../../runtime/shared/invalidations.js'
-import { backgroundClock, cacheWall } from '../../../runtime/threads/clock.js'
 import type { Lease } from '../../../runtime/threads/leases.js'
 import { tierFailed } from '../../cluster/diagnostics.js'
-import type { KeepOptions, Tier, TierEntry } from '../api/api.js'
+import type { Tier, TierEntry } from '../api/api.js'
 import { checkTags } from '../api/options.js'
 import type { Head } from '../store/entry.js'
 import { plainTag } from '../store/key-space.js'
-import { type InvalidationPlace, type TierWrite, type TierWriter, voidTag } from './tier-writer.js'
-
-/** The longest time that a load waits for its write to the tier. */
-const writeMsMax: Millis = 1_000
+import type { Ordered, TierWrite, TierWriter } from './tier-writer.js'
 
 /** The callbacks that notify a cache of changes made by other hosts. */
 export interface TierChanges {
@@ -35,16 +28,6 @@ export function tierWrite<T>(
   isLoaded: boolean,
 ): TierWrite<T> {
   return { value, tags, isLoaded, expiresAt: ttl === Number.POSITIVE_INFINITY ? undefined : createdAt + ttl }
-}
-
-/** Returns the lifetime and tags of a tier's entry, or undefined unless it expires after `newerThan`. */
-export function keptFrom(known: TierEntry<unknown> | undefined, newerThan: Millis): KeepOptions | undefined {
-  if (known === undefined) return undefined
-  const { expiresAt = Number.POSITIVE_INFINITY, tags } = known
-  const ttl = expiresAt - cacheWall()
-  // The value may have expired in transit, or while it was waiting to be written.
-  if (!(expiresAt > newerThan && ttl > 0)) return undefined
-  return { ttl: known.expiresAt === undefined ? undefined : ttl, tags }
 }
 
 export interface FoundEntry<T> extends TierEntry<T> {
@@ -64,8 +47,8 @@ export class TierLink<T> {
   readonly contestedMisses = new Set<string>()
   /** The read of each key whose lease this thread holds. */
   private readonly reads = new Map<string, TierRead<T>>()
-  /** The keys with a `set` in flight, and how often the tier has reported each as changed or missing. */
-  private readonly setting = new Map<string, { calls: number; changes: number; misses: number }>()
+  /** The keys with a `set` in flight, and whether the tier has reported each as changed or missing. */
+  private readonly setting = new Map<string, { changed?: true; missing?: true }>()
   private changes: TierChanges | undefined
   private unwatch: (() => void) | undefined
 
@@ -97,7 +80,7 @@ export class TierLink<T> {
     if (tier.watch === undefined) return
     const keyChanged = (key: string, isMissing: boolean) => {
       const setting = this.setting.get(key)
-      if (setting !== undefined) setting[isMissing ? 'misses' : 'changes']++
+      if (setting !== undefined) setting[isMissing ? 'missing' : 'changed'] = true
       void changes.keyChanged(key, isMissing)
     }
     this.unwatch = tier.watch(
@@ -118,15 +101,13 @@ export class TierLink<T> {
    * between those steps, so a change that is reported meanwhile is applied again at the end.
    */
   async whileSetting(key: string, set: () => Promise<void>): Promise<void> {
-    const setting = getOrInsert(this.setting, key, () => ({ calls: 0, changes: 0, misses: 0 }))
-    const { changes, misses } = setting
-    setting.calls++
+    this.setting.set(key, {})
     try {
       await set()
     } finally {
-      if (--setting.calls === 0) this.setting.delete(key)
-      if (setting.changes > changes) await this.changes?.keyChanged(key, false)
-      else if (setting.misses > misses) await this.changes?.keyChanged(key, true)
+      const { changed, missing } = this.setting.get(key) ?? {}
+      this.setting.delete(key)
+      if (changed || missing) await this.changes?.keyChanged(key, !changed)
     }
   }
 
@@ -161,10 +142,9 @@ export class TierLink<T> {
   async find(key: string, signal: AbortSignal): Promise<FoundEntry<T> | undefined> {
     try {
       const { writer } = this
-      if (writer.isOutdated(key)) return undefined
+      if (writer.isHidden(key)) return undefined
       const known = writer.buffered(key) ?? (await this.tier.get(key, signal))
       if (known === undefined || known === null || known.value === undefined) return undefined
-      if (known.tags?.includes(voidTag)) return undefined
       const tags = checkTags(known.tags?.filter((tag) => !tag.startsWith('\0')))
       const hasPlainTag = known.tags?.includes(plainTag) === true
       return { value: known.value, expiresAt: known.expiresAt, tags, hasPlainTag }
@@ -174,39 +154,17 @@ export class TierLink<T> {
     }
   }
 
-  /** Writes a loaded value. It waits for up to `writeMsMax`, and reports a failure instead of throwing. */
-  async keep(key: string, write: TierWrite<T>): Promise<void> {
-    const written = this.writer
-      .writeLoaded(key, write)
-      .catch((error: unknown) => tierFailed(this.cache, 'set', error))
-    // No call waits this long for a load's write, so the timer must not keep a closed process alive.
-    const isDone = await withinOn(
-      backgroundClock,
-      written.then(() => true),
-      { ms: writeMsMax },
-    )
-    if (!isDone) this.writer.followLoaded(key, write, written)
-  }
-
-  /** Removes a value invalidated while being written to the tier. Reports a failure instead of throwing. */
-  async removeVoid(key: string): Promise<void> {
-    await this.writer.removeLoaded(key).catch((error: unknown) => tierFailed(this.cache, 'delete', error))
-  }
-
-  /**
-   * Invalidates the entries with these tags, or all entries if `tags` is undefined. `onEnded` runs before any
-   * later `set` continues, even after a failure. If it returns true, such sets also wait for a repetition.
-   */
+  /** Invalidates the entries with these tags, or all entries if `tags` is undefined. */
   async invalidate(
+    change: Omit<Ordered, 'call'>,
     tags: readonly string[] | undefined,
     how: How,
-    place: InvalidationPlace<T>,
-    onEnded: () => boolean,
   ): Promise<void> {
     if (this.tier.invalidate === undefined) {
       const reason = `the tier of the cache ${this.cache} has no invalidate method, so it would keep returning old values`
       throw new RingspunError('option-invalid', reason, { option: 'tier' })
     }
-    await this.writer.invalidate(tags, how, place, onEnded)
+    const call = this.writer.order.enter('invalidate', tags)
+    await change.turn.inTier(this.writer.invalidate({ ...change, call }, tags, how))
   }
 }

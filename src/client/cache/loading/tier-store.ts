@@ -1,0 +1,58 @@
+// Writes a loaded value to the tier, in the background. The write takes its turn like a change, but is left
+// out if the key is busy, because no load waits for a write.
+//
+// Invariant: a value that was invalidated during its write, or whose write another thread may have passed, is
+// removed again before the key's next call.
+
+import { tierFailed } from '../../cluster/diagnostics.js'
+import type { TierWrite, TierWriter } from '../tier/tier-writer.js'
+
+/** What the write must know about its load. */
+interface Load {
+  readonly cache: string
+  mayStore(): boolean
+  isVoid(): boolean
+  /** Voids this host's copies of the key. */
+  fence(): Promise<void>
+}
+
+/** Once this has resolved, changes wait for the write, so the load may release its lease. */
+export async function startTierWrite<T>(
+  writer: TierWriter<T>,
+  key: string,
+  write: TierWrite<T>,
+  load: Load,
+): Promise<{ readonly written?: Promise<void> }> {
+  const { order, places, tier } = writer
+  if (tier.set === undefined || writer.buffered(key) !== undefined || order.callOf(key) !== undefined)
+    return {}
+  const call = order.enter('set', write.tags)
+  const place = places.create(key, write.tags)
+  const end = () => {
+    places.leave(place)
+    order.end(call)
+  }
+  order.joinKey(call, key)
+  const lease = await places.take(place)
+  if (lease === undefined || lease.ahead !== undefined || !load.mayStore() || load.isVoid()) {
+    end()
+    return {}
+  }
+  call.hidesKey = true
+  const send = (operation: 'set' | 'delete', request: (signal: AbortSignal) => unknown) => {
+    const sent = order.send(call, request)
+    const report = (error: unknown) => tierFailed(load.cache, operation, error)
+    return { written: order.waits.inTime(call, sent).catch(report), settled: sent.catch(() => {}) }
+  }
+  const verify = async () => {
+    const wasLost = await places.wasLost(place)
+    if (!wasLost && !load.isVoid()) return
+    places.unmark(place)
+    await send('delete', (signal) => tier.delete?.(key, signal)).settled
+    // Another thread may have copied the value from the tier in the meantime.
+    if (wasLost) await load.fence()
+  }
+  const { written, settled } = send('set', (signal) => tier.set?.(key, write.value, write, signal))
+  settled.then(verify).then(end, end)
+  return { written }
+}
