@@ -7,6 +7,7 @@
 
 import { Buffer } from 'node:buffer'
 import type { StreamConfig } from '@nats-io/jetstream'
+import { RingspunError, withRemedy } from '../base/errors.js'
 import { sleep } from '../base/retry.js'
 import type { Millis } from '../base/units.js'
 import type { Shape } from '../client/arguments/option-checks.js'
@@ -16,6 +17,7 @@ import {
   integer,
   nonEmptyString,
   onUse,
+  satisfying,
   shortName,
 } from '../client/arguments/option-checks.js'
 import type {
@@ -30,7 +32,7 @@ import type {
 import type { HomeSettings } from '../replication/home-settings.js'
 import { now, threadClock } from '../runtime/threads/clock.js'
 import { hedge } from './jetstream-home/hedge.js'
-import { Link, type Session } from './jetstream-home/link.js'
+import { Link, type Server, type Session } from './jetstream-home/link.js'
 import { NatsMessages } from './jetstream-home/messages.js'
 import { entryOf, type Headers, headersFrom } from './jetstream-home/publisher.js'
 import { recountsOnPurge, refuseOldServer, warnOfOldServer } from './jetstream-home/server-warning.js'
@@ -61,6 +63,12 @@ export interface JetstreamOptions extends Omit<HomeSettings, 'home'> {
    */
   readonly connect: () => NatsConnection | Promise<NatsConnection>
   /**
+   * The JetStream domain that stores the stream. Set it if this host connects to a server in another domain,
+   * such as a leaf node.
+   * @defaultValue the domain of the connected server
+   */
+  readonly domain?: string | undefined
+  /**
    * The number of NATS servers that store each entry, from 1 to 5. It applies when the stream is created.
    * Use at least 3 in production.
    * @defaultValue 3, or 1 if the server is not part of a NATS cluster
@@ -79,6 +87,10 @@ const shape: Shape<JetstreamOptions> = {
   name: shortName,
   host: nonEmptyString('a non-empty string'),
   connect: callable('a function that opens a connection to NATS'),
+  domain: satisfying(
+    'a name without whitespace, dots or wildcards',
+    (name) => typeof name === 'string' && /^[^\s.*>]+$/.test(name),
+  ),
   replicas: integer(1, 5),
   maxBytes: integer(1, Number.MAX_SAFE_INTEGER),
   join: onUse,
@@ -98,13 +110,18 @@ export function jetstream(options: JetstreamOptions): HomeSettings {
   checkPeerVersion('@nats-io/jetstream')
   checkOptions(options, shape, 'jetstream')
   for (const needed of ['name', 'connect'] as const) shape[needed](needed, options[needed])
-  const { connect, replicas, maxBytes, ...settings } = options
-  return { ...settings, home: new JetstreamHome(options.name, options.host, connect, { replicas, maxBytes }) }
+  const { connect, domain, replicas, maxBytes, ...settings } = options
+  return {
+    ...settings,
+    home: new JetstreamHome(options.name, options.host, { connect, domain }, { replicas, maxBytes }),
+  }
 }
 
 const responseMsMax: Millis = 5_000
 /** An allowance for the headers of `put`, which NATS counts toward the message size. */
 const headerBytesMax = 512
+/** A smaller message has too little room beside an object's version clock. */
+const messageBytesMin = 16 * 1024
 /** The descriptor normally exists after one attempt, or after two if another host has just written it. */
 const joinTriesMax = 5
 const joinPollMs: Millis = 100
@@ -136,13 +153,13 @@ class JetstreamHome implements Home {
   constructor(
     name: string,
     private readonly host: string | undefined,
-    connect: JetstreamOptions['connect'],
+    server: Server,
     settings: NewStream,
   ) {
     this.stream = `${name}-0`
     this.prefix = `${name}.0.`
     this.messages = new NatsMessages(`${name}.messages`)
-    this.link = new Link(connect, this.messages, async (session) => {
+    this.link = new Link(server, this.messages, async (session) => {
       const subjects = `${this.prefix}>`
       const newStream = this.mayCreate ? settings : undefined
       const { config, created } = await prepareStream(session.manager, this.stream, subjects, newStream)
@@ -254,7 +271,15 @@ class JetstreamHome implements Home {
     warnOfOldServer(info.version)
     this.hasSlowPurges = recountsOnPurge(info.version)
     const messageBytesMax = max_msg_size > 0 ? Math.min(max_msg_size, info.max_payload) : info.max_payload
-    this.entryBytesMax = Math.max(0, messageBytesMax - headerBytesMax)
+    if (messageBytesMax < messageBytesMin) {
+      const setting =
+        messageBytesMax === info.max_payload
+          ? "the NATS server's max_payload"
+          : `the max_msg_size of the stream ${this.stream}`
+      const reason = `${setting} is ${messageBytesMax} bytes, but a home needs at least ${messageBytesMin}`
+      throw withRemedy(new RingspunError('home-invalid', reason, { stream: this.stream }), `raise ${setting}`)
+    }
+    this.entryBytesMax = messageBytesMax - headerBytesMax
   }
 
   private publish(subject: string, bytes: Uint8Array, expected: Revision): Promise<Revision | 'changed'> {

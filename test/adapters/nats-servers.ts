@@ -90,6 +90,35 @@ async function startServers(count: number, settings: readonly string[], program:
   }
 }
 
+/** Starts a hub whose JetStream has this domain, and a leaf node whose JetStream has another. */
+export async function startLeaf(
+  domain: string,
+): Promise<Record<'hub' | 'leaf', () => Promise<NatsConnection>>> {
+  const folder = folderOfFile('ringspun-nats-')
+  const [hub, leaf, link] = (await freePorts(3)).map((port) => `127.0.0.1:${port}`) as [
+    string,
+    string,
+    string,
+  ]
+  for (const [name, address, leafnodes] of [
+    [domain, hub, `listen: "${link}"`],
+    ['leaf', leaf, `remotes [{ url: "nats://${link}" }]`],
+  ] as const) {
+    const store = `jetstream { store_dir: "${join(folder, name)}", domain: ${name} }`
+    const file = join(folder, `${name}.conf`)
+    writeFileSync(
+      file,
+      [`server_name: ${name}`, `listen: "${address}"`, store, `leafnodes { ${leafnodes} }`].join('\n'),
+    )
+    await start('nats-server', file)
+  }
+  const connection = await connect({ servers: leaf })
+  await vi
+    .waitFor(() => jetstreamManager(connection, { domain }), { timeout: 18_000, interval: 100 })
+    .finally(() => connection.close())
+  return { hub: () => connect({ servers: hub }), leaf: () => connect({ servers: leaf }) }
+}
+
 function start(program: string, file: string): Promise<ChildProcess> {
   const child = spawn(program, ['-c', file], { stdio: ['ignore', 'ignore', 'pipe'] })
   atEndOfFile(() => endProcess(child))

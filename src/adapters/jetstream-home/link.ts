@@ -34,6 +34,12 @@ export function pauseAfter(failures: number): Millis {
   return backOff(failures, pauseMsMin, pauseMsMax, Math.random)
 }
 
+/** How to reach JetStream. */
+export interface Server {
+  readonly connect: () => NatsConnection | Promise<NatsConnection>
+  readonly domain?: string | undefined
+}
+
 export class Link {
   /**
    * Incremented whenever the connection is lost or restored, or the stream is recreated. Stored data may have
@@ -55,7 +61,7 @@ export class Link {
 
   /** `prepare` readies the server for calls. It throws a `RingspunError` if a problem needs an operator. */
   constructor(
-    private readonly connect: () => NatsConnection | Promise<NatsConnection>,
+    private readonly server: Server,
     private readonly messages: NatsMessages,
     private readonly prepare: (session: Session) => Promise<void>,
   ) {}
@@ -136,7 +142,12 @@ export class Link {
     }
     const connection = await this.connecting
     if (this.isLost) throw new Error('the connection to NATS is lost')
-    const manager = await jetstreamManager(connection, { checkAPI: false, timeout: managerMsMax })
+    const { domain } = this.server
+    const manager = await jetstreamManager(connection, {
+      checkAPI: false,
+      timeout: managerMsMax,
+      ...(domain !== undefined && { domain }),
+    })
     this.puts ??= new Puts(connection, newInbox({ connection, manager }))
     const session = { connection, manager, client: manager.jetstream(), puts: this.puts }
     if (this.isPrepared) this.recheck(session)
@@ -170,7 +181,7 @@ export class Link {
 
   private async connectAsUser(): Promise<NatsConnection> {
     try {
-      return await this.connect()
+      return await this.server.connect()
     } catch (error) {
       // Compare by name, because only the client library's transport packages export this class.
       if ((error as Error | undefined)?.name !== 'AuthorizationError') throw error

@@ -11,6 +11,7 @@ import { timeoutMsDefault } from '../arguments/option-checks.js'
 import { checkExactWrite, checkQuorum } from '../arguments/options.js'
 import type { BackgroundCore, ClusterCore } from '../cluster/core.js'
 import { readContext } from '../home/homed-contexts.js'
+import { checkKeyFits } from '../home/value-limit.js'
 import type { EncodedValue } from '../values/codec.js'
 import type { BucketKeys } from './bucket-keys.js'
 import { type PutIntent, plainChange } from './change.js'
@@ -49,7 +50,9 @@ export function makePut<W extends PutIntent>(
     clockEntriesMax: clockEntries,
     followsClear,
   }
-  return new ClientPut({ key: internal, hash }, intent, { value, encoding, checksum }, seen, needs)
+  const put = new ClientPut({ key: internal, hash }, intent, { value, encoding, checksum }, seen, needs)
+  if (properties.home === 'all') checkKeyFits(core, put)
+  return put
 }
 
 /** The encoder's frames fill the stack trace, so its errors get the bucket and the key as details. */
