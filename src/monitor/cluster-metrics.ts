@@ -242,6 +242,11 @@ const repair: readonly Metric[] = [
     ({ status }) => status.readRepairs,
   ),
   single(
+    'ringspun_holder_crashes_total',
+    'Holder processes of this directory that were killed or have crashed.',
+    ({ counters }) => counters.total('holderCrashes'),
+  ),
+  single(
     'ringspun_hedges_total',
     'Puts that asked a second coordinator or log, because the first had stalled.',
     ({ counters }) => counters.total('putsHedged'),

@@ -3,6 +3,7 @@
 //     socket    the holder's socket; on Windows, a file that contains the name of its pipe
 //     pid       the holder's process ID
 //     options   the options for the next holder (options-record.ts)
+//     exits     whether the last holder is still running, and how many have crashed (exit-record.ts)
 //     begin     locked by the process that is spawning a holder
 //     client-*  the protocol and options of each attached thread (client-marks.ts)
 //     changes-* the changes that a thread without shared memory has missed (storage/change-file.ts)

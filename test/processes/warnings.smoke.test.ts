@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { expect, onTestFinished, test } from 'vitest'
 import { Cluster, type SharedClusterOptions } from '../../dist/index.js'
-import { options, sharedDirectory } from './members.js'
+import { killHolder, nextHolder, options, sharedDirectory } from './members.js'
 
 const common = { ...options, threads: 0, timeout: 60_000 }
 const shared = { lingerMs: 0 }
@@ -31,6 +31,27 @@ test('a process is warned of an index that another has redefined', async () => {
   expect(linesWith('byRank')).toEqual([])
   for (let times = 0; times < 2; times++) expect(await cluster.bucket('orders').count(late)).toBe(1)
   expect(linesWith('byRank')).toEqual([expect.stringMatching(/on \["total"], but .* on \["day"]/)])
+})
+
+test('a holder that is killed is logged as a warning and counted, but one that shuts down is not', async () => {
+  const dir = sharedDirectory()
+  const warnings: string[] = []
+  const log = (level: string, text: string) =>
+    level === 'warn' && text.includes('holder') && warnings.push(text)
+  const cluster = await Cluster.open({ ...common, dir, shared: { ...shared, http: 0 }, log })
+  onTestFinished(() => cluster.close())
+  const crashes = async () => {
+    const metrics = await (await fetch(`${cluster.status().dashboard}metrics`)).text()
+    return Number(/^ringspun_holder_crashes_total (\d+)$/m.exec(metrics)?.[1])
+  }
+  const patiently = { timeout: 60_000 }
+  await expect.poll(crashes, patiently).toBe(0)
+  const killed = await killHolder(dir)
+  await expect.poll(crashes, patiently).toBe(1)
+  await nextHolder(dir, await killHolder(dir, 'SIGINT'))
+  await expect.poll(crashes, patiently).toBe(1)
+  await cluster.bucket('orders').put('after', 1)
+  expect(warnings).toEqual([expect.stringContaining(`holder process (${killed}) was killed`)])
 })
 
 test('with http: 0, the log of each process and the status give the address of the dashboard', async () => {

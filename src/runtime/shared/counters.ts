@@ -126,6 +126,7 @@ const counterNames = [
   'stalledLanes',
   'sharedBytes',
   'sharedEvictions',
+  'holderCrashes',
 ] as const
 
 export type CounterName = (typeof counterNames)[number]
