@@ -3,7 +3,8 @@
 import { expect, test } from 'vitest'
 import { renderHtml } from '../../dist/cli/lab/load-html.js'
 import { labelsOf } from '../../dist/cli/lab/load-labels.js'
-import { notesOf, render } from '../../dist/cli/lab/load-report.js'
+import { plotsOf } from '../../dist/cli/lab/load-plots.js'
+import { csvOf, notesOf, render } from '../../dist/cli/lab/load-report.js'
 import { newHistogram, newMeasured, recordMillis } from '../../dist/lab/load/measured.js'
 import { Totals } from '../../dist/lab/load/totals.js'
 import { judgeRun } from '../../dist/lab/load/verdict.js'
@@ -42,6 +43,39 @@ test('a comparison shows failures, and ranks them as the slowest requests', () =
 
 test('a single run shows the latencies of its successful requests beside its failures', () => {
   expect(cellsOf(render([reportOf('a', 1, 5)])[1])).toBe('put|995|1.00|1.00|1.00|1.00|1.00|1.00|5')
+})
+
+const textOf = (html: string) => html.replace(/(<[^>]+>\s*)+/g, '|')
+
+test.each([[[600]], [[0, 600]]])('the page and the terminal agree on runs with %j failures', (failures) => {
+  const reports = failures.map((failed, run) => reportOf(`t${run}`, 2 + run, failed))
+  const [lines, page] = [render(reports), textOf(renderHtml(reports, ''))]
+  const [titles, ...rows] = lines.slice(0, 1 + reports.length).map((line) => cellsOf(line).split('|'))
+  const ratio = reports.length === 1 ? '' : '–|'
+  for (const [title, name] of Object.entries({ P50: 'p50', P99: 'p99', MAX: 'Maximum' })) {
+    const cells = rows.map((row) => row[titles.indexOf(title)])
+    expect(page).toContain(`|${name} latency (ms)|${cells.join('|')}|${ratio}`)
+  }
+  expect(page).toContain(lines[2 + reports.length])
+  expect(page).not.toContain('×')
+})
+
+test('a second without a success has no latency in the charts or in the CSV file', () => {
+  const [good, bad] = [reportOf('a', 2), reportOf('a', 1, 1_000)]
+  const report = { ...good, rows: [good, bad, good].map(({ rows }, second) => ({ ...rows[0], second })) }
+  const { series } = plotsOf([report]).find(({ title }) => title === 'Latency over time')
+  expect(series[0].points.map(([, ms]) => Math.round(ms))).toEqual([2, Number.NaN, 2])
+  expect(csvOf([report]).split('\n')[2]).toContain(',0.0,,,,,,,')
+})
+
+test.each([
+  [0, true],
+  [1, false],
+])("with %i lost writes, the page's verdict says that none is missing: %s", (lost, says) => {
+  const counts = { writes: 9, keys: 5, lost, uncertain: 0, reads: 9, staleReads: 0, corruptReads: 0 }
+  const failed = { verdict: 'failed', problems: ['an outage'], wrongExamples: [] }
+  const page = renderHtml([{ ...reportOf('a', 1), ...failed, check: counts }], '')
+  expect(/<p class="verdict not">.*none is missing<\/p>/.test(page)).toBe(says)
 })
 
 test('the HTML comparison ranks failures too, also those of a run that was saved as JSON', () => {

@@ -41,15 +41,18 @@ interface Run extends LoadReport {
 
 const listOf = (items: readonly string[]): string => new Intl.ListFormat('en').format(items)
 const isOutcome = ({ metric }: Difference): boolean => outcomes.some((outcome) => outcome === metric)
-const failuresOf = ({ failed, unsent }: Run): number => failed + unsent
+const failuresOf = ({ failed, unsent }: LoadReport): number => failed + unsent
+
+/** Whether a run's successful operations represent it, so that it can be compared with another run. */
+export function hasFewFailures(run: LoadReport): boolean {
+  return failuresOf(run) <= failedShareMax * (run.operations + run.unsent)
+}
 
 export function conclusionsOf(reports: readonly LoadReport[]): Conclusion[] {
   const [first, ...others] = reports.map((report, at): Run => ({ ...report, letter: letterOf(at) }))
   return others.map((other, at) => {
     const pair = [first as Run, other] as const
-    const isComparable = pair.every(
-      (run) => failuresOf(run) <= failedShareMax * (run.operations + run.unsent),
-    )
+    const isComparable = pair.every(hasFewFailures)
     const differences = isComparable ? differencesOf(...pair) : []
     const title = pair.map(({ letter, target }) => `${letter} (${target})`).join(' against ')
     const result =

@@ -8,7 +8,7 @@ import { outcomes } from '../../lab/load/outcomes.js'
 import type { LoadReport, Outcome, OutcomeTimes } from '../../lab/load/report.js'
 import { escaped, htmlPage, htmlTable, picture } from '../../monitor/charts/html.js'
 import { UsageError } from '../terminal/arguments.js'
-import { conclusionsOf } from './load-conclusion.js'
+import { conclusionsOf, hasFewFailures } from './load-conclusion.js'
 import { letterOf } from './load-labels.js'
 import { phaseAnswers, phaseTable } from './load-phases.js'
 import { eventsOf, plotsOf } from './load-plots.js'
@@ -16,6 +16,7 @@ import { latencyCell, percent, perSecond, preciseMilliseconds } from './load-pro
 import {
   comparableLatencies,
   failedOrUnsent,
+  failuresNote,
   notesOf,
   operationTable,
   payloadTable,
@@ -24,6 +25,7 @@ import {
   stepTable,
   targetLines,
   verdictLines,
+  writesLines,
 } from './load-report.js'
 
 const text = (data: string) => escaped(printable(data))
@@ -38,16 +40,22 @@ export function renderHtml(reports: readonly LoadReport[], origin: string): stri
     ...conclusionsOf(reports).map((conclusion) => `<p>${text(conclusion.text)}</p>`),
     ...phases(reports),
     ...reports.map((report, run) => {
-      const lines = [`<strong>${nameOf(report, run)}</strong>`, ...verdictLines(report).map(text)]
+      const lines = [
+        `<strong>${nameOf(report, run)}</strong>`,
+        ...[...verdictLines(report), ...writesLines(report)].map(text),
+      ]
       return `<p class="verdict${report.verdict === 'passed' ? '' : ' not'}">${lines.join('<br>')}</p>`
     }),
     summary(reports),
+    ...failuresNote(reports).map((note) => `<p class="quiet">${text(note)}</p>`),
     ...plotsOf(reports).flatMap((plot) => [
       `<h2>${text(plot.title)}</h2>`,
       picture(plot),
       ...(plot.marks?.length ? [`<p class="quiet">Events: ${text(events.join(' · '))}</p>`] : []),
     ]),
-    ...reports.map((report, run) => `<h2>${nameOf(report, run)}</h2>\n${details(report)}`),
+    ...reports.map(
+      (report, run) => `<h2>${nameOf(report, run)}</h2>\n${details(report, reports.length > 1)}`,
+    ),
   ]
   return htmlPage('Load report', content.join('\n'))
 }
@@ -64,7 +72,7 @@ function phases(reports: readonly LoadReport[]): string[] {
 
 type Metric = readonly [
   name: string,
-  of: (report: LoadReport) => number | undefined,
+  of: (report: LoadReport, isComparison: boolean) => number | undefined,
   format: (value: number) => string,
 ]
 
@@ -78,6 +86,13 @@ function outcomeMetrics(field: keyof OutcomeTimes, name: string): Metric[] {
   ])
 }
 
+/** As in the terminal, failures count only in a comparison. */
+function latencyMetric(name: string, field: 'p50' | 'p99' | 'p999' | 'max'): Metric {
+  const of: Metric[1] = (report, isComparison) =>
+    isComparison ? comparableLatencies(report, 'all')[field] : report.latencies.all[field] || undefined
+  return [`${name} latency (ms)`, of, latencyCell]
+}
+
 const metrics: readonly Metric[] = [
   ['Highest rate within the SLA', ({ search }) => search?.rate, perSecond],
   ...outcomeMetrics('serviceTime', 'service time'),
@@ -85,10 +100,10 @@ const metrics: readonly Metric[] = [
   ...outcomeMetrics('latency', 'latency'),
   ['Operations per second', (report) => report.perSecond, perSecond],
   ['p50 service time (ms)', ({ serviceTimes }) => serviceTimes?.all.p50 || undefined, preciseMilliseconds],
-  ['p50 latency (ms)', (report) => comparableLatencies(report, 'all').p50, latencyCell],
-  ['p99 latency (ms)', (report) => comparableLatencies(report, 'all').p99, latencyCell],
-  ['p99.9 latency (ms)', (report) => comparableLatencies(report, 'all').p999, latencyCell],
-  ['Maximum latency (ms)', (report) => comparableLatencies(report, 'all').max, latencyCell],
+  latencyMetric('p50', 'p50'),
+  latencyMetric('p99', 'p99'),
+  latencyMetric('p99.9', 'p999'),
+  latencyMetric('Maximum', 'max'),
   ['Failed operations', (report) => failedOrUnsent(report, 'all'), perSecond],
   ['Of those, never sent', ({ arrivals, unsent }) => (arrivals || unsent ? unsent : undefined), perSecond],
   ['Longest outage (ms)', ({ outages }) => outages?.longestMs, perSecond],
@@ -104,12 +119,13 @@ function summary(reports: readonly LoadReport[]): string {
   const letters = reports.map((_, run) => letterOf(run))
   const titles =
     reports.length === 1 ? ['Result'] : [...letters, ...letters.slice(1).map((each) => `${each} / A`)]
+  const hasRatio = reports.slice(1).map((other) => [reports[0] as LoadReport, other].every(hasFewFailures))
   const rows = metrics.flatMap(([name, of, format]) => {
-    const values = reports.map(of)
+    const values = reports.map((report) => of(report, reports.length > 1))
     if (values.every((value) => value === undefined)) return []
     const [first, ...others] = values
-    const ratios = others.map((value) =>
-      first && Number.isFinite(first) && value !== undefined && Number.isFinite(value)
+    const ratios = others.map((value, at) =>
+      hasRatio[at] && first && Number.isFinite(first) && value !== undefined && Number.isFinite(value)
         ? `${(value / first).toFixed(2)}×`
         : '–',
     )
@@ -118,16 +134,19 @@ function summary(reports: readonly LoadReport[]): string {
   return htmlTable(['Metric', ...titles], rows)
 }
 
-function details(report: LoadReport): string {
+function details(report: LoadReport, isComparison: boolean): string {
   const target = targetLines(report).map(text).join('<br>')
   const examples =
     report.verdict === 'passed' ? [] : [...(report.check?.examples ?? []), ...report.wrongExamples]
   return [
     ...(target === '' ? [] : [`<p class="quiet">${target}</p>`]),
     ...settingLines(report).map((line) => `<p class="quiet">${text(line)}</p>`),
-    ...[operationTable(report), serviceTimeTable(report), payloadTable(report), stepTable(report)].flatMap(
-      ({ titles, rows }) => (rows.length === 0 ? [] : htmlTable(titles, rows)),
-    ),
+    ...[
+      operationTable(report, isComparison),
+      serviceTimeTable(report),
+      payloadTable(report),
+      stepTable(report),
+    ].flatMap(({ titles, rows }) => (rows.length === 0 ? [] : htmlTable(titles, rows))),
     `<ul>${[...notesOf(report), ...examples].map((line) => `<li>${text(line)}</li>`).join('')}</ul>`,
   ].join('\n')
 }

@@ -46,7 +46,7 @@ function returnsOf(event: EventReport): Moment[] {
     second === undefined ? [] : [{ second, text: `${Number(second.toFixed(1))}s ${what}` }]
   if (type === 'isolate') return []
   return [
-    ...at(restartSecond, 'the killed node restarts'),
+    ...at(restartSecond, `${/node \d+/i.exec(text)?.[0].toLowerCase() ?? 'the killed node'} restarts`),
     ...at(recoveredSecond, `"${actionOf(text)}" ends: ${endOf(event, 'is')}`),
   ]
 }
@@ -63,8 +63,8 @@ export function plotsOf(reports: readonly LoadReport[]): SeriesPlot[] {
     (isAlone ? (['p50', 'p99', 'p999'] as const) : (['p50', 'p999'] as const)).map((field) => ({
       name: percentileNames[field],
       as,
-      // Without a successful operation there is no latency, and a logarithmic axis cannot show 0.
-      points: pointsOf(field).filter(([, ms]) => ms > 0),
+      // Without a successful operation there is no latency, so a line has a gap.
+      points: pointsOf(field).map(([x, ms]): Point => [x, ms > 0 && Number.isFinite(ms) ? ms : Number.NaN]),
     }))
   const marks = eventsOf(reports).map(({ second }, at): Mark => ({ x: second, label: String(at + 1) }))
   const time: Axis = { title: 'time (s)' }
@@ -82,7 +82,9 @@ export function plotsOf(reports: readonly LoadReport[]): SeriesPlot[] {
       y: latencyAxis,
       marks,
       series: forEach(({ rows }) =>
-        percentiles('line', (field) => overTime(rows, (row) => row.latencies[field], 1)),
+        percentiles('line', (field) =>
+          overTime(rows, (row) => row.latencies[field] || Number.POSITIVE_INFINITY, 1),
+        ),
       ),
     },
     {

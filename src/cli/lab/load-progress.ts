@@ -24,6 +24,11 @@ export function latencyCell(ms: number): string {
   return Number.isFinite(ms) ? milliseconds(ms) : '∞'
 }
 
+/** Formats a latency of successful operations, which is 0 if there were none. */
+export function measuredCell(ms: number): string {
+  return ms === 0 ? '-' : milliseconds(ms)
+}
+
 export function perSecond(rate: number): string {
   return Math.round(rate).toLocaleString('en-US')
 }
@@ -59,9 +64,9 @@ export class LoadProgress {
       ...(this.targets.length === 1 ? [] : [this.targets[target] ?? '']),
       second < 0 ? `warm-up ${Math.round(done.ms / 1000)} s` : position,
       `${perSecond(rate)}/s`,
-      `p50 ${milliseconds(p50)}`,
-      `p99 ${milliseconds(p99)}`,
-      `p99.9 ${milliseconds(p999)} ms`,
+      `p50 ${measuredCell(p50)}`,
+      `p99 ${measuredCell(p99)}`,
+      `p99.9 ${measuredCell(p999)} ms`,
       ...(failed === 0 ? [] : [`${failed} failed`]),
     ]
     this.say(shown.join('  '))

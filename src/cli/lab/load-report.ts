@@ -10,7 +10,14 @@ import { bytes, table } from '../terminal/table.js'
 import { conclusionsOf } from './load-conclusion.js'
 import { labelsOf, letterOf } from './load-labels.js'
 import { actionOf, phaseAnswers, phaseTable } from './load-phases.js'
-import { latencyCell, milliseconds, percent, perSecond, preciseMilliseconds } from './load-progress.js'
+import {
+  latencyCell,
+  measuredCell,
+  milliseconds,
+  percent,
+  perSecond,
+  preciseMilliseconds,
+} from './load-progress.js'
 
 const lineWidth = 100
 const separator = ' · '
@@ -44,6 +51,7 @@ export function render(reports: readonly LoadReport[]): string[] {
   const conclusions = conclusionsOf(reports).flatMap(({ text }) => ['', ...foldText(text, lineWidth)])
   return [
     ...top,
+    ...failuresNote(reports).flatMap((note) => ['', note]),
     ...serviceTimeLines(reports),
     ...compareCaches(reports),
     ...sections,
@@ -131,9 +139,15 @@ function compare(reports: readonly LoadReport[]): string[] {
   const rows = reports.flatMap((report, run) =>
     operationTable(report, true).rows.map((row) => [labels[run] as string, ...row]),
   )
-  const lines = table([title, ...operationTitles], rows)
-  if (reports.every(({ failed, unsent }) => failed + unsent === 0)) return lines
-  return [...lines, '', 'An operation that failed or was never sent counts as infinitely slow (∞).']
+  return table([title, ...operationTitles], rows)
+}
+
+/** Says how the latencies treat failures, if there are any. */
+export function failuresNote(reports: readonly LoadReport[]): string[] {
+  if (reports.every(({ failed, unsent }) => failed + unsent === 0)) return []
+  return reports.length === 1
+    ? ['The latencies cover only the successful operations.']
+    : ['An operation that failed or was never sent counts as infinitely slow (∞).']
 }
 
 /**
@@ -203,7 +217,7 @@ export function stepTable({ steps = [], search }: LoadReport): Table {
   const titles = ['RATE', 'PER SECOND', 'FAILED', 'UNSENT', 'P50', 'P99', 'P99.9', 'MAX', 'GENERATOR BUSY']
   const row = ({ latencies: { p50, p99, p999, max }, ...step }: Step) => [
     ...[step.rate, step.perSecond, step.failed, step.unsent].map(perSecond),
-    ...[p50, p99, p999, max].map(milliseconds),
+    ...[p50, p99, p999, max].map(measuredCell),
     percent(step.busy, 0),
   ]
   if (search === undefined) return { titles, rows: steps.map(row) }
@@ -361,6 +375,11 @@ export function notesOf(report: LoadReport): string[] {
   return check === undefined ? lines : [...lines, ...checkLines(check, report.cache !== undefined)]
 }
 
+/** Says what reading the written keys back has found. A cache promises to keep none of them. */
+export function writesLines({ check, cache }: LoadReport): string[] {
+  return check?.keys && cache === undefined ? [checkLine(check)] : []
+}
+
 function checkLines(check: Check, isCache: boolean): string[] {
   const [reads, stale, corrupt] = [check.reads, check.staleReads, check.corruptReads].map(perSecond)
   const writes = isCache
@@ -411,7 +430,7 @@ export function csvOf(reports: readonly LoadReport[]): string {
   const lines = reports.flatMap(({ target, rows }) =>
     rows.map(({ second, ms, operations, failed, perSecond: rate, latencies, versions }) => {
       const { mean, p50, p99, p999, p9999, max } = latencies
-      const times = [mean, p50, p99, p999, p9999, max].map((each) => each.toFixed(4))
+      const times = [mean, p50, p99, p999, p9999, max].map((each) => (max === 0 ? '' : each.toFixed(4)))
       const counts = [versions.none, versions.one, versions.two, versions.more]
       const name = /[",\n]/.test(target) ? `"${target.replaceAll('"', '""')}"` : target
       return [name, second, ms.toFixed(0), operations, failed, rate.toFixed(1), ...times, ...counts].join(',')

@@ -109,12 +109,12 @@ export class LoadSource implements MonitorSource {
         {
           label: 'Load per second',
           value: count(running?.perSecond ?? 0),
-          about: 'operations completed',
+          about: 'successful operations',
         },
         {
           label: 'Latency, p99',
-          value: duration(running?.latencies.p99),
-          about: 'in the last second',
+          value: duration(running?.latencies.p99 || undefined),
+          about: 'of successes in the last second',
         },
         {
           label: 'Failed operations',

@@ -1,7 +1,7 @@
 // Converts a plot into echarts options. The text is large enough for a phone, axes have titles, and the
 // legend is above the plot.
 
-import type { Axis, GridPlot, Mark, Plot, Series, SeriesPlot } from './plot.js'
+import type { Axis, GridPlot, Mark, Plot, Point, Series, SeriesPlot } from './plot.js'
 import { colour, palette } from './style.js'
 
 type Options = Readonly<Record<string, unknown>>
@@ -132,6 +132,8 @@ function drawnMarks(marks: readonly Mark[]): Options {
   }
 }
 
+const isGap = (point: Point | undefined): boolean => point === undefined || Number.isNaN(point[1])
+
 function drawn(series: Series, index: number): Options {
   const { name, as, points, isReference = false, isRight = false } = series
   const place = (series.colour ?? index + 1) - 1
@@ -148,6 +150,10 @@ function drawn(series: Series, index: number): Options {
   return {
     ...shared,
     type: 'line',
+    // A point between two gaps has no line, and would be invisible without a symbol.
+    data: points.map((value, at) =>
+      isGap(points[at - 1]) && isGap(points[at + 1]) ? { value, symbol } : value,
+    ),
     symbol: points.length <= symbolsMax ? symbol : 'none',
     symbolSize: 7,
     lineStyle: {

@@ -82,7 +82,7 @@ export function openChart(element: object): LiveChart {
     backgroundColor: colour('paper'),
     borderColor: colour('rule'),
     textStyle: { color: colour('ink') },
-    valueFormatter: (value: unknown) => (typeof value === 'number' ? tick(value) : '–'),
+    valueFormatter: (value: unknown) => (Number.isFinite(value) ? tick(value as number) : '–'),
   }
   let names = ''
   return {

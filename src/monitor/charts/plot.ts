@@ -13,7 +13,7 @@ export interface Axis {
   readonly max?: number
 }
 
-/** An x value and a y value. */
+/** An x value and a y value. A y value of NaN leaves a gap in a line. */
 export type Point = readonly [number, number]
 
 export interface Series {

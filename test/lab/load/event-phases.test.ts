@@ -95,7 +95,7 @@ test('the page has the phases, and its charts mark the restart of a node and the
   }
   expect(eventsOf([{ ...stalled, events: [kill] }]).map(({ text }) => text)).toEqual([
     '2s kill node 2 for 5s',
-    '7s the killed node restarts',
+    '7s node 2 restarts',
     '9s "kill node 2 for 5s" ends: the killed node is running again and caught up',
   ])
 })
