@@ -224,8 +224,8 @@ export const limits = {
   bucketMemoryMin: MiB,
   /** Maximum number of buckets with their own `memory` budget. */
   bucketsWithMemoryMax: 64,
-  /** Maximum number of buckets that metrics label by name. Further buckets share one label. */
-  bucketsNamedMax: 32,
+  /** Maximum number of buckets without keys or requests that the dashboard and the metrics list. */
+  bucketsNamedMax: 60,
   /** Maximum number of restarts per node within `restartWindowMs`. After that, the node counts as failed. */
   restartsMax: 10,
   /** Length of the window in which a node's restarts are counted. */

@@ -120,10 +120,25 @@ function typeOf(value: unknown): string {
 function textOf(value: unknown): string {
   if (typeof value === 'string') return value
   if (isBytes(value)) return textOfBytes(value, textCharactersMax)
-  return inspect(value, {
+  return inspect(withReadableBytes(value, shownDepth), {
     depth: shownDepth,
     maxArrayLength: 1_000,
     maxStringLength: textCharactersMax,
     breakLength: 100,
   })
+}
+
+/** Replaces the byte arrays in a value, such as the fields of a Redis hash, by their text. */
+function withReadableBytes(value: unknown, depth: number): unknown {
+  if (isBytes(value)) {
+    const text = textOfBytes(value, textCharactersMax)
+    return { [inspect.custom]: () => `<bytes ${isUtf8(value) ? JSON.stringify(text) : text}>` }
+  }
+  if (typeof value !== 'object' || value === null || depth < 0) return value
+  const convert = (inner: unknown) => withReadableBytes(inner, depth - 1)
+  if (Array.isArray(value)) return value.map(convert)
+  if (value instanceof Set) return new Set([...value].map(convert))
+  if (value instanceof Map) return new Map([...value].map(([key, inner]) => [convert(key), convert(inner)]))
+  if (![Object.prototype, null].includes(Object.getPrototypeOf(value))) return value
+  return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, convert(inner)]))
 }

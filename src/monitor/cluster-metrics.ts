@@ -1,20 +1,20 @@
-// The metrics of a cluster: their names, their meaning, and where each value comes from.
+// The metrics of a cluster: their names, their meaning, and where each value comes from. The metrics of the
+// dashboard's tables come from figures.ts.
 
 import { attempt } from '../base/system/attempt.js'
 import type { NodeStatus } from '../client/api/reports.js'
-import { sliceReasons } from '../runtime/background/admission.js'
 import {
   type CounterName,
-  type Group,
   latencyKinds,
   latencyLimit,
   operationKinds,
   outcomes,
 } from '../runtime/shared/counters.js'
 import type { Family } from './exposition.js'
+import { bucketColumns, type Column, cacheColumns, nodeColumns } from './figures.js'
 import { homeMetrics } from './home-metrics.js'
 import { labelled, type Metric, single } from './metric.js'
-import { type Disk, fieldOf, type Reading, type ServerCounts, sliceReason } from './reading.js'
+import { type Disk, type GroupReading, getsOf, type Reading, type ServerCounts } from './reading.js'
 import { transactionMetrics } from './transaction-metrics.js'
 
 function nodeMetric(
@@ -39,25 +39,29 @@ const diskField = (name: string, help: string, field: keyof Disk) =>
 const serverField = (name: string, help: string, field: keyof ServerCounts) =>
   single(name, help, ({ server }) => server?.[field])
 
-/** A metric with one sample per bucket or per cache. */
-function groupMetric(kind: 'bucket' | 'cache', name: string, help: string, value: (group: Group) => number) {
-  return labelled(name, help, [kind], (reading) =>
-    reading[`${kind}s`].map((group) => ({
-      labels: { [kind]: group.name || otherBuckets },
-      value: value(group),
-    })),
-  )
+/** Returns a metric for each name among the figures of these columns, with samples for each subject. */
+function metricsOf<Subject>(
+  columns: readonly Column<Subject>[],
+  label: string,
+  subjectsOf: (reading: Reading) => readonly Subject[],
+  nameOf: (subject: Subject) => string | number,
+): Metric[] {
+  const figures = [...new Set(columns.flatMap((column) => column.figures))]
+  return [...new Map(figures.map((figure) => [figure.metric, figure])).values()].map((first) => {
+    const { metric, help, isShared, of } = first
+    if (isShared) return single(metric, help, (reading) => of(undefined as never, reading))
+    const family = figures.filter((figure) => figure.metric === metric)
+    return labelled(metric, help, first.label ? [label, first.label[0]] : [label], (reading) =>
+      subjectsOf(reading).flatMap((subject) =>
+        family.flatMap((figure) => {
+          const value = figure.of(subject, reading)
+          const own = figure.label && { [figure.label[0]]: figure.label[1] }
+          return value === undefined ? [] : [{ labels: { [label]: nameOf(subject), ...own }, value }]
+        }),
+      ),
+    )
+  })
 }
-
-const states: readonly NodeStatus['state'][] = [
-  'up',
-  'slow',
-  'full',
-  'starting',
-  'down',
-  'failed',
-  'draining',
-]
 
 /** The label for buckets that are not shown by name. It is not a valid bucket name. */
 const otherBuckets = '(others)'
@@ -81,7 +85,7 @@ const requests: readonly Metric[] = [
   {
     type: 'histogram',
     name: 'ringspun_operation_duration_seconds',
-    help: 'Operation latency. The label put covers all writes, and other covers scans and everything else.',
+    help: 'Latency of the operations with the outcome ok. The label put covers all writes, and other covers scans and everything else.',
     labels: ['operation'],
     read: ({ counters }) =>
       latencyKinds.map((operation) => {
@@ -121,79 +125,21 @@ const requests: readonly Metric[] = [
     ({ buckets }) =>
       versions.map((label, field) => ({ labels: { versions: label }, value: sumOf(buckets, field) })),
   ),
-  labelled(
-    'ringspun_bucket_operations_total',
-    'Successful gets and writes of each bucket.',
-    ['bucket', 'operation'],
-    ({ buckets }) =>
-      buckets.flatMap((group) => {
-        const bucket = group.name || otherBuckets
-        return [
-          { labels: { bucket, operation: 'get' }, value: getsOf([group]) },
-          { labels: { bucket, operation: 'write' }, value: fieldOf(group, 'writes') },
-        ]
-      }),
-  ),
-  groupMetric('bucket', 'ringspun_bucket_conflicts_total', 'Gets that found siblings, per bucket.', (group) =>
-    conflictsOf([group]),
-  ),
 ]
 
-const answers = { hit: 'hits', stale: 'staleHits', miss: 'misses', joined: 'joined' } as const
-
-const caches: readonly Metric[] = [
-  labelled(
-    'ringspun_cache_calls_total',
-    'Cache calls by result: hit (a fresh value), stale (an expired value), miss, or joined (waited for a load that another call had started).',
-    ['cache', 'answer'],
-    ({ caches }) =>
-      caches.flatMap((group) =>
-        Object.entries(answers).map(([answer, field]) => ({
-          labels: { cache: group.name || otherBuckets, answer },
-          value: fieldOf(group, field),
-        })),
-      ),
-  ),
-  labelled(
-    'ringspun_cache_loads_total',
-    'Completed loader calls, per cache.',
-    ['cache', 'outcome'],
-    ({ caches }) =>
-      caches.flatMap((group) => {
-        const cache = group.name || otherBuckets
-        const failed = fieldOf(group, 'loadFailures')
-        return [
-          { labels: { cache, outcome: 'ok' }, value: fieldOf(group, 'loads') - failed },
-          { labels: { cache, outcome: 'failed' }, value: failed },
-        ]
-      }),
-  ),
-  groupMetric(
-    'cache',
-    'ringspun_cache_load_seconds_total',
-    'Total time spent in loaders, per cache.',
-    (group) => fieldOf(group, 'loadMs') / 1000,
-  ),
-  groupMetric(
-    'cache',
-    'ringspun_cache_skipped_requests_total',
-    'Cache reads and writes that were skipped because their node was not responding.',
-    (group) => fieldOf(group, 'skippedRequests'),
-  ),
-]
+const groupName = ({ name }: GroupReading): string => name || otherBuckets
+const buckets = metricsOf(bucketColumns, 'bucket', (reading) => reading.buckets, groupName)
+/** Both tables show the shared memory. */
+const caches = metricsOf(cacheColumns, 'cache', (reading) => reading.caches, groupName).filter(
+  ({ name }) => !buckets.some((metric) => metric.name === name),
+)
 
 const nodes: readonly Metric[] = [
-  labelled(
-    'ringspun_node_state',
-    'The state of each node: 1 for the current state, 0 for the others.',
-    ['node', 'state'],
-    ({ status }) =>
-      status.nodes.flatMap(({ node, state: present }) =>
-        states.map((state) => ({ labels: { node, state }, value: state === present ? 1 : 0 })),
-      ),
-  ),
-  nodeMetric('ringspun_node_restarts_total', 'Restarts of the node.', (node) =>
-    Math.max(0, node.generation - 1),
+  ...metricsOf(
+    nodeColumns,
+    'node',
+    ({ status }) => status.nodes,
+    ({ node }) => node,
   ),
   nodeField(
     'ringspun_node_complete',
@@ -207,9 +153,6 @@ const nodes: readonly Metric[] = [
     'The longest event loop delay of the node in the last second.',
     (node) => node.loopDelayMs / 1000,
   ),
-  nodeField('ringspun_node_copies_stored_total', 'Replica writes that the node has stored.', 'replications'),
-  nodeField('ringspun_node_objects', 'Objects in the memory of the node.', 'objects'),
-  nodeField('ringspun_node_memory_bytes', 'Bytes of objects in memory.', 'bufferBytes'),
   nodeField(
     'ringspun_node_unflushed_bytes',
     'Bytes in memory that are not flushed to the store yet.',
@@ -221,13 +164,11 @@ const nodes: readonly Metric[] = [
     'Heap bytes used by the sorted lists for range queries.',
     'listBytes',
   ),
-  nodeField('ringspun_node_evictions_total', 'Objects evicted from memory to make room.', 'evictions'),
   nodeField('ringspun_node_batches_total', 'Batches written to disk.', 'commits'),
   nodeField('ringspun_node_fsyncs_total', 'Calls to fsync.', 'fsyncs'),
 ]
 
 const repair: readonly Metric[] = [
-  nodeField('ringspun_hints', 'Hints that the node currently stores for unreachable nodes.', 'hints'),
   nodeField('ringspun_hint_bytes', 'Bytes of the hints that the node currently stores.', 'hintBytes'),
   counted('ringspun_hints_kept_total', 'Hints stored for other nodes.', 'hintsKept'),
   counted('ringspun_hints_delivered_total', 'Hints delivered to their target node.', 'hintsDelivered'),
@@ -289,18 +230,6 @@ const repair: readonly Metric[] = [
     'Pages that background work may read per second. The limit drops while requests are slow.',
     ({ slices }) => slices ?? Number.POSITIVE_INFINITY,
   ),
-  labelled(
-    'ringspun_background_reason',
-    'The reason for the background limit: 1 for the current reason, 0 for the others.',
-    ['node', 'reason'],
-    ({ status, counters }) =>
-      status.nodes.flatMap(({ node }) =>
-        sliceReasons.map((reason) => ({
-          labels: { node, reason },
-          value: reason === sliceReason(counters, node) ? 1 : 0,
-        })),
-      ),
-  ),
 ]
 
 const machine: readonly Metric[] = [
@@ -340,6 +269,7 @@ const machine: readonly Metric[] = [
 
 export const clusterMetrics: readonly Metric[] = [
   ...requests,
+  ...buckets,
   ...transactionMetrics,
   ...caches,
   ...nodes,
@@ -358,14 +288,6 @@ export function familiesOf(reading: Reading): Family[] {
 
 function sumOf(buckets: Reading['buckets'], field: number): number {
   return buckets.reduce((sum, { values }) => sum + (values[field] ?? 0), 0)
-}
-
-export function getsOf(buckets: Reading['buckets']): number {
-  return versions.reduce((sum, _, field) => sum + sumOf(buckets, field), 0)
-}
-
-export function conflictsOf(buckets: Reading['buckets']): number {
-  return getsOf(buckets) - sumOf(buckets, 0) - sumOf(buckets, 1)
 }
 
 /**

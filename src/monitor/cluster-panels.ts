@@ -14,7 +14,7 @@ export const panels: readonly (Panel & { readonly needs?: keyof Usage['has'] })[
   {
     title: 'Get latency',
     needs: 'buckets',
-    about: 'Latency percentiles of gets over the last 5 seconds.',
+    about: 'Latency percentiles of successful gets over the last 5 seconds.',
     unit: 'ms',
     scale: 'log',
     lines: ['p50', 'p99', 'p99.9'],
@@ -23,7 +23,7 @@ export const panels: readonly (Panel & { readonly needs?: keyof Usage['has'] })[
     title: 'Write latency',
     needs: 'buckets',
     about:
-      'Latency percentiles of writes over the last 5 seconds. With dw above 0, writes wait for the disk.',
+      'Latency percentiles of successful writes over the last 5 seconds. With dw above 0, writes wait for the disk.',
     unit: 'ms',
     scale: 'log',
     lines: ['p50', 'p99', 'p99.9'],

@@ -5,22 +5,32 @@ import type { AttachedCluster } from '../client/api/api.js'
 import type { HomeStatus, NodeStatus } from '../client/api/reports.js'
 import type { ClusterBase } from '../client/cluster/cluster-base.js'
 import { movedPartitions } from '../client/operator/status.js'
-import { preferenceList } from '../core/ring/preference.js'
-import type { Ring } from '../core/ring/ring.js'
 import {
   type Counters,
   type LatencyKind,
   latencyPercentile,
+  type OperationKind,
   operationKinds,
 } from '../runtime/shared/counters.js'
+import { failingBuckets, isAway, replicaChartOf } from './availability.js'
 import { ClusterKeys } from './cluster-keys.js'
-import { conflictsOf, familiesOf, getsOf } from './cluster-metrics.js'
+import { familiesOf } from './cluster-metrics.js'
 import { panels } from './cluster-panels.js'
-import { type Before, tablesOf } from './cluster-tables.js'
+import { type Moment, secondsBetween, tablesOf } from './cluster-tables.js'
 import { bytes, count, duration, percent } from './format-number.js'
 import { nodeEvents } from './node-events.js'
-import { ClusterReader, callsOf, hitsOf, type Reading, type ServerCounts, sum, totalOf } from './reading.js'
-import type { KeyBrowser, MonitorSource, ReplicaChart, Sample, Tile } from './source.js'
+import {
+  ClusterReader,
+  callsOf,
+  conflictsOf,
+  getsOf,
+  hitsOf,
+  type Reading,
+  type ServerCounts,
+  sum,
+  totalOf,
+} from './reading.js'
+import type { KeyBrowser, MonitorSource, Sample, Tile } from './source.js'
 import { describeReplicas, type Usage, usageOf } from './usage.js'
 
 /** The number of samples over which latency percentiles are computed. */
@@ -34,10 +44,10 @@ const stateTexts: Readonly<Partial<Record<NodeStatus['state'], string>>> = {
   starting: 'is starting.',
   draining: 'is shutting down.',
 }
-const bypassedStates: readonly NodeStatus['state'][] = ['slow', 'down', 'failed']
+/** How many buckets a notice names. */
+const namesMax = 3
 
-interface PreviousSample extends Before {
-  readonly at: number
+interface PreviousSample extends Moment {
   readonly totals: Totals
 }
 
@@ -71,15 +81,16 @@ export class ClusterSource implements MonitorSource {
     const reading = this.reader.read()
     const { status, caches } = reading
     const usage = usageOf(this.cluster, reading)
-    const { buckets } = usage
     const at = performance.now()
     const totals = totalsOf(reading, usage)
-    const before = this.before ?? { at: at - 1000, totals, nodes: status.nodes, buckets, caches }
-    this.before = { at, totals, nodes: status.nodes, buckets, caches }
-    const seconds = Math.max(0.001, (at - before.at) / 1000)
+    const now = { at, totals, reading, usage }
+    const before = this.before ?? { ...now, at: at - 1000 }
+    this.before = now
+    const seconds = secondsBetween(now, before)
     // A restarted node's counters start again at 0.
     const rate = (name: keyof Totals) => Math.max(0, totals[name] - before.totals[name]) / seconds
     const writeRate = rate('writes') + rate('cacheWrites')
+    const requestRate = rate('reads') + writeRate + rate('failedOnKeys')
     const hints = status.nodes.reduce((sum, node) => sum + node.hints, 0)
     const waiting = reading.counters.total('slicesWaiting')
     const gets = this.percentiles(reading.counters, 'get')
@@ -99,13 +110,13 @@ export class ClusterSource implements MonitorSource {
       ],
       hiddenPanels: panels.filter(({ needs }) => needs && !usage.has[needs]).map(({ title }) => title),
       tiles: [
-        ...requestTiles(caches, usage, rate('reads') + writeRate, gets[1], writes[1]),
+        ...requestTiles(caches, usage, requestRate, rate('failed'), gets[1], writes[1]),
         ...(status.home === undefined ? [] : homeTiles(status.home)),
         ...nodeTiles(reading, usage, hints),
       ],
-      tables: tablesOf(reading, usage, before, seconds),
+      tables: tablesOf(now, before),
       notices: this.notices(status, usage),
-      events: nodeEvents(status.nodes, before.nodes),
+      events: nodeEvents(status.nodes, before.reading.status.nodes),
       ...((usage.has.buckets || usage.has.caches) && {
         copies: replicaChartOf(this.cluster.ring, status.nodes, usage),
       }),
@@ -122,16 +133,23 @@ export class ClusterSource implements MonitorSource {
     return [0.5, 0.99, 0.999].map((share) => latencyPercentile(recent, share) ?? null)
   }
 
-  private notices({ nodes, home }: Reading['status'], { has }: Usage): string[] {
-    const found = nodes.flatMap(({ node, state, isolated, complete }) => {
+  private notices({ nodes, home }: Reading['status'], usage: Usage): string[] {
+    const { ring } = this.cluster
+    const failing = failingBuckets(ring, nodes, usage)
+    const found = nodes.flatMap((status) => {
+      const { node, state, isolated, complete } = status
       const text = stateTexts[state] ?? (isolated ? 'is isolated from the other nodes.' : undefined)
       // A cache entry has no other node.
-      const effect =
-        has.buckets && (isolated || bypassedStates.includes(state)) ? ' Buckets use the other nodes.' : ''
-      if (text !== undefined) return [`Node ${node} ${text}${effect}`]
+      const isBypassed = usage.has.buckets && isAway(status) && failing.length === 0
+      if (text !== undefined)
+        return [`Node ${node} ${text}${isBypassed ? ' Buckets use the other nodes.' : ''}`]
       return complete ? [] : [`Node ${node} is catching up on writes that it missed.`]
     })
-    const { ring } = this.cluster
+    if (failing.length > 0) {
+      const more = failing.length > namesMax ? ` and ${failing.length - namesMax} more` : ''
+      const names = `${failing.length === 1 ? 'bucket' : 'buckets'} ${failing.slice(0, namesMax).join(', ')}${more}`
+      found.unshift(`Requests fail, because too few nodes are reachable for the ${names}.`)
+    }
     if (ring.change !== undefined)
       found.push(
         `Partitions are moving between nodes: ${movedPartitions(ring)} of ${ring.partitions} are in place.`,
@@ -143,53 +161,17 @@ export class ClusterSource implements MonitorSource {
   }
 }
 
-const awayStates: readonly NodeStatus['state'][] = ['down', 'failed', 'starting', 'draining']
-
-function replicaChartOf(ring: Ring, nodes: readonly NodeStatus[], usage: Usage): ReplicaChart {
-  const away = new Set(
-    nodes.filter(({ state, isolated }) => isolated || awayStates.includes(state)).map(({ node }) => node),
-  )
-  const wanted = usage.has.buckets ? Math.min(...new Set(usage.replicas.values()), ring.nodes.length) : 1
-  const fewest = away.size === 0 ? wanted : fewestReplicas(ring, wanted, away)
-  const held = nodes.reduce((sum, { partitions }) => sum + partitions, 0)
-  return {
-    about: `The nodes keep ${describeReplicas(usage)}. ${reachability(usage, away.size, fewest)}`,
-    wanted,
-    isMixed: [...usage.replicas.values()].some((n) => Math.min(n, ring.nodes.length) > wanted),
-    fewest,
-    nodes: nodes.map(({ node, partitions }) => ({
-      node,
-      share: held === 0 ? 0 : partitions / held,
-      isAway: away.has(node),
-    })),
-  }
-}
-
-function reachability({ has }: Usage, nodesAway: number, fewest: number): string {
-  if (nodesAway === 0) return 'All replicas are reachable.'
-  if (fewest === 0) return 'Some keys are unreachable.'
-  return `Some bucket keys have only ${fewest} reachable${has.caches ? ', and some cache entries none' : ''}.`
-}
-
-function fewestReplicas(ring: Ring, wanted: number, away: ReadonlySet<number>): number {
-  let fewest = wanted
-  for (let partition = 0; partition < ring.partitions && fewest > 0; partition++) {
-    const primaries = preferenceList(ring, partition).slice(0, wanted)
-    fewest = Math.min(fewest, primaries.filter((node) => !away.has(node)).length)
-  }
-  return fewest
-}
-
 function totalsOf({ status, counters, caches }: Reading, { buckets, cacheWrites }: Usage) {
   const node = (of: (node: NodeStatus) => number) => status.nodes.reduce((sum, each) => sum + of(each), 0)
-  const failed = operationKinds.map(
-    (kind) => counters.operations(kind, 'refused') + counters.operations(kind, 'indeterminate'),
-  )
+  const failed = (kind: OperationKind) =>
+    counters.operations(kind, 'refused') + counters.operations(kind, 'indeterminate')
   return {
-    reads: getsOf(buckets) + sum(caches.map(callsOf)),
+    reads: getsOf(buckets) + totalOf(buckets, 'listings') + sum(caches.map(callsOf)),
     cacheWrites,
-    writes: totalOf(buckets, 'writes'),
-    failed: failed.reduce((sum, each) => sum + each, 0),
+    writes: totalOf(buckets, 'writes') + totalOf(buckets, 'unmet'),
+    failed: sum(operationKinds.map(failed)),
+    // A listing counts as a read whether or not it fails.
+    failedOnKeys: failed('get') + failed('put') + failed('delete') + failed('expire'),
     two: totalOf(buckets, 'two'),
     three: totalOf(buckets, 'three'),
     more: totalOf(buckets, 'more'),
@@ -208,15 +190,22 @@ function requestTiles(
   caches: Reading['caches'],
   { buckets, has }: Usage,
   perSecond: number,
+  failedPerSecond: number,
   getMs: number | null | undefined,
   writeMs: number | null | undefined,
 ): Tile[] {
   const calls = sum(caches.map(callsOf))
   const hitRate = percent(sum(caches.map(hitsOf)) / calls, 1)
-  const about = 'in the last 5 seconds'
+  const about = 'of successes in the last 5 seconds'
   return [
     calls > 0 && { label: 'Cache hit rate', value: hitRate, about: 'since startup' },
     { label: 'Requests per second', value: count(perSecond), about: 'reads and writes' },
+    failedPerSecond > 0 && {
+      label: 'Failures per second',
+      value: count(failedPerSecond),
+      about: 'requests that were refused or timed out',
+      isAlarming: true,
+    },
     // Cache hits are not timed, so these tiles would be empty or misleading without buckets.
     has.buckets && { label: 'Get latency, p99', value: duration(getMs), about },
     has.buckets && { label: 'Write latency, p99', value: duration(writeMs), about },
@@ -259,7 +248,7 @@ function homeTiles({
 }
 
 function nodeTiles({ status: { nodes }, disk }: Reading, usage: Usage, hints: number): Tile[] {
-  const up = nodes.filter(({ state, isolated }) => state === 'up' && !isolated).length
+  const up = nodes.filter((node) => !isAway(node)).length
   const memory = sum(nodes.map(({ bufferBytes }) => bufferBytes))
   return [
     { label: 'Memory', value: bytes(memory), about: 'used by objects on all nodes' },
@@ -267,7 +256,7 @@ function nodeTiles({ status: { nodes }, disk }: Reading, usage: Usage, hints: nu
       label: 'Nodes up',
       value: `${up} of ${nodes.length}`,
       about: describeReplicas(usage),
-      isAlarming: up < nodes.length,
+      isAlarming: up < nodes.length || nodes.some(({ state }) => state === 'full'),
     },
     hints > 0 && {
       label: 'Hints',

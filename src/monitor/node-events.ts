@@ -2,7 +2,7 @@
 
 import type { NodeStatus } from '../client/api/reports.js'
 
-type Seen = Pick<NodeStatus, 'node' | 'generation' | 'state'>
+type Seen = Pick<NodeStatus, 'node' | 'generation' | 'state'> & { readonly isolated?: boolean }
 
 export function nodeEvents(nodes: readonly Seen[], before: readonly Seen[]): string[] {
   const left = before.filter(({ node }) => !nodes.some((each) => each.node === node))
@@ -10,7 +10,8 @@ export function nodeEvents(nodes: readonly Seen[], before: readonly Seen[]): str
     ...left.map(({ node }) => `Node ${node} has left.`),
     ...nodes.flatMap((present) => {
       const last = before.find(({ node }) => node === present.node)
-      return last === undefined ? [`Node ${present.node} has joined.`] : changesOf(present, last)
+      if (last === undefined) return [`Node ${present.node} has joined.`]
+      return [...changesOf(present, last), ...linkChangesOf(present, last)]
     }),
   ]
 }
@@ -23,4 +24,8 @@ function changesOf({ node, generation, state }: Seen, last: Seen): string[] {
   if (state !== 'up') return [...restarted, `Node ${node} is ${state}.`]
   const isFirstTime = generation <= 1 && (last.generation === 0 || last.state === 'starting')
   return [...restarted, `Node ${node} is ${isFirstTime ? 'up' : 'up again'}.`]
+}
+
+function linkChangesOf({ node, isolated }: Seen, last: Seen): string[] {
+  return isolated === last.isolated ? [] : [`Node ${node} is ${isolated ? 'isolated' : 'reconnected'}.`]
 }

@@ -2,12 +2,17 @@
 // and no node can delay it.
 
 import { type StatsFs, statfs } from 'node:fs'
+import { cacheBucketPrefix } from '../base/internal-key.js'
 import { limits } from '../base/limits.js'
 import type { AttachedCluster } from '../client/api/api.js'
-import type { ClusterStatus } from '../client/api/reports.js'
-import { cacheBucket, isCacheBucket } from '../client/arguments/keys.js'
+import type { ClusterStatus, NodeStatus } from '../client/api/reports.js'
+import { isBucketName, isCacheBucket, isDatabaseBucket } from '../client/arguments/keys.js'
+import { invalidationsBucket } from '../client/catalog/internal-buckets.js'
 import type { ClusterBase } from '../client/cluster/cluster-base.js'
+import { threadsMax } from '../core/protocol/address.js'
 import { sliceReasons } from '../runtime/background/admission.js'
+import { readKeyCounts } from '../runtime/key-stats/key-counts.js'
+import type { KeyCount } from '../runtime/key-stats/key-stats.js'
 import { type Counters, fieldsOf, type Group, type GroupKind } from '../runtime/shared/counters.js'
 import type { PoolUse } from '../storage/buffer/pools.js'
 import { spaceOf } from '../storage/free-space.js'
@@ -30,19 +35,23 @@ export interface Disk {
 
 /** The counters of a bucket or a cache. */
 export interface GroupReading extends Group {
+  /** The n of a bucket. */
+  readonly replicas?: number | undefined
   /** Its memory usage, if it has its own `memory` budget. `most` is that budget. */
   readonly memory?: (PoolUse & { readonly most: number }) | undefined
+  /** Its live keys, unless they are unknown. */
+  readonly keys?: KeyCount | undefined
+  /** True if a thread had no room for its counters, so that requests may be missing from them. */
+  readonly isPartial?: boolean
 }
 
 export interface Reading {
   readonly status: ClusterStatus
   readonly counters: Counters
-  /** A limited number of buckets. If there are more, the last item has the name '' and holds their totals. */
+  /** The last item may have the name '', and then holds the totals of those without their own counters. */
   readonly buckets: readonly GroupReading[]
-  /** A limited number of caches. If there are more, the last item has the name '' and holds their totals. */
+  /** The same for caches. */
   readonly caches: readonly GroupReading[]
-  /** Also works for a bucket that has had no request, and therefore has no counters. */
-  memoryOf(bucket: string): GroupReading['memory']
   readonly disk: Disk | undefined
   readonly server: ServerCounts | undefined
 }
@@ -52,8 +61,6 @@ export class ClusterReader {
   private readonly server: (() => ServerCounts) | undefined
   private disk: Disk | undefined
   private isRefreshingDisk = false
-  /** The buckets and caches reported by name so far. They stay named, so that no counter ever decreases. */
-  private readonly named = { bucket: new Set<string>(), cache: new Set<string>() }
 
   constructor(cluster: AttachedCluster, server?: () => ServerCounts) {
     this.cluster = cluster as ClusterBase
@@ -63,34 +70,45 @@ export class ClusterReader {
   read(): Reading {
     this.refreshDisk()
     const { counters } = this.cluster
+    const status = this.cluster.status()
+    const nodes = status.nodes.map(({ node }) => node)
+    const keysOf = status.nodes.every(hasCurrentCounts) ? readKeyCounts(counters, nodes) : () => undefined
+    const byThread = Array.from({ length: threadsMax }, (_, thread) => counters.groupsOf(thread))
+    // A bucket or cache can hold keys although nobody has used it since the cluster started.
+    const stored = byThread.flat().filter((group) => group.kind === 'keys' && fieldOf(group, 'keys') > 0)
+    const storedNames = stored.map(({ name }) => name).filter((name) => this.exists(name))
+    const read = (kind: 'bucket' | 'cache', unused: readonly string[]): GroupReading[] => {
+      const full = byThread.filter((groups) => hasGroup(groups, kind, ''))
+      return groupsWith(kind, counters.groups(kind), unused).map((group) => {
+        if (group.name === '') return group
+        const bucket = kind === 'cache' ? cacheBucketPrefix + group.name : group.name
+        const isPartial = full.some((groups) => !hasGroup(groups, kind, group.name))
+        if (!this.exists(bucket)) return { ...group, isPartial }
+        const replicas =
+          kind === 'bucket' && isShown(bucket) ? this.cluster.inspectBucket(bucket).n : undefined
+        return { ...group, isPartial, replicas, keys: keysOf(bucket), memory: this.memoryOf(bucket) }
+      })
+    }
+    const storedCaches = storedNames.filter((name) => name.startsWith(cacheBucketPrefix))
+    const idle = bucketNames(this.cluster).slice(0, limits.bucketsNamedMax)
     return {
-      status: this.cluster.status(),
+      status,
       counters,
-      buckets: this.limited('bucket', counters.groups('bucket')),
-      caches: this.limited('cache', counters.groups('cache')),
-      memoryOf: (name) => this.memoryOf({ kind: 'bucket', name }),
+      buckets: read('bucket', [...idle, ...storedNames.filter(isShown)]),
+      caches: read(
+        'cache',
+        storedCaches.map((name) => name.slice(cacheBucketPrefix.length)),
+      ),
       disk: this.disk,
       server: this.server?.(),
     }
   }
 
-  private limited(kind: 'bucket' | 'cache', all: readonly Group[]): GroupReading[] {
-    const named = this.named[kind]
-    const shown: GroupReading[] = []
-    const rest: number[] = []
-    for (const group of all) {
-      // The buckets behind caches count as "others", because caches have their own metrics.
-      const isNamed = group.name !== '' && !isCacheBucket(group.name)
-      if (isNamed && named.size < limits.bucketsNamedMax) named.add(group.name)
-      if (named.has(group.name)) shown.push({ ...group, memory: this.memoryOf(group) })
-      else for (const [field, value] of group.values.entries()) rest[field] = (rest[field] ?? 0) + value
-    }
-    if (rest.length > 0) shown.push({ kind, name: '', values: rest })
-    return shown
+  private exists(bucket: string): boolean {
+    return this.cluster.creationOf(bucket) !== undefined
   }
 
-  private memoryOf({ kind, name }: Pick<Group, 'kind' | 'name'>): GroupReading['memory'] {
-    const bucket = kind === 'cache' ? cacheBucket(name) : name
+  private memoryOf(bucket: string): GroupReading['memory'] {
     const { core } = this.cluster
     const use = core.current.memoryOf(bucket)
     return use && { ...use, most: core.current.propertiesOf(bucket).memory ?? 0 }
@@ -108,6 +126,42 @@ export class ClusterReader {
       this.disk = { freeBytes, sizeBytes }
     })
   }
+}
+
+/** Whether a bucket is the application's or a Redis database, rather than an internal one. */
+export function isShown(name: string): boolean {
+  return name !== invalidationsBucket && (isBucketName(name) || isDatabaseBucket(name))
+}
+
+/** Returns the buckets and Redis databases that the catalog knows. */
+export function bucketNames(cluster: ClusterBase): string[] {
+  const names = [
+    ...cluster.buckets().map(({ name }) => name),
+    ...cluster.givenProperties().map(([name]) => name),
+  ]
+  return [...new Set(names)].filter((name) => isShown(name) && cluster.creationOf(name) !== undefined)
+}
+
+/** A node that is away keeps its last key counts, and a hint means that some node is missing a write. */
+function hasCurrentCounts({ state, isolated, complete, hints }: NodeStatus): boolean {
+  return state === 'up' && !isolated && complete && hints === 0
+}
+
+function hasGroup(groups: readonly Group[], kind: GroupKind, name: string): boolean {
+  return groups.some((group) => group.kind === kind && group.name === name)
+}
+
+/** Adds an empty group for each name in `unused` that has none, and puts the group named '' last. */
+function groupsWith(kind: GroupKind, counted: readonly Group[], unused: readonly string[]): Group[] {
+  const named = new Map<string, Group>()
+  const rest: number[] = []
+  for (const group of counted) {
+    // The buckets behind caches count as "others", because caches have their own metrics.
+    if (group.name !== '' && !isCacheBucket(group.name)) named.set(group.name, group)
+    else for (const [field, value] of group.values.entries()) rest[field] = (rest[field] ?? 0) + value
+  }
+  for (const name of unused) if (!named.has(name)) named.set(name, { kind, name, values: [] })
+  return [...named.values(), ...(rest.length > 0 ? [{ kind, name: '', values: rest }] : [])]
 }
 
 /** Returns the reason for the current limit on a node's background work. */
@@ -129,6 +183,14 @@ export function fieldOf({ kind, values }: GroupReading, name: Field): number {
 
 export function totalOf(groups: readonly Group[], name: Field): number {
   return sum(groups.map((group) => fieldOf(group, name)))
+}
+
+export function getsOf(buckets: readonly Group[]): number {
+  return totalOf(buckets, 'missing') + totalOf(buckets, 'one') + conflictsOf(buckets)
+}
+
+export function conflictsOf(buckets: readonly Group[]): number {
+  return totalOf(buckets, 'two') + totalOf(buckets, 'three') + totalOf(buckets, 'more')
 }
 
 export function sum(values: readonly number[]): number {

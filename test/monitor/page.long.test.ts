@@ -74,6 +74,9 @@ test.runIf(hasChromium)(
     await vi.waitFor(async () => expect(await status()).toBe('live'), waiting)
     await monitor.close()
     await vi.waitFor(async () => expect(await status()).toMatch(/^The program has exited/), waiting)
+    const styleOf = (selector: string) => `getComputedStyle(document.querySelector('${selector}'))`
+    const marks = `[${styleOf('#connection')}.position, ${styleOf('main')}.opacity < 1]`
+    expect(await page.evaluate(marks)).toEqual(['fixed', true])
     // Start a different program, without tables or events. Nothing from the first program may remain on the
     // page.
     const other = hostileSource()

@@ -82,7 +82,9 @@ test('caches and buckets beyond the limit of named ones are still counted', asyn
   for (let at = 0; at < 100; at++) cluster.bucket(`bucket-${at}`)
   view()
   for (let at = 0; at < 100; at++) await cluster.bucket(`bucket-${at}`).put('key', at)
-  expect(view().tables.Buckets.at(-1).slice(0, 5)).toEqual(['all others', '–', '–', '0', '100'])
+  const rows = view().tables.Buckets
+  expect(rows.at(-1).slice(0, 6)).toEqual(['all others', '–', 'unknown', '–', '0', '100'])
+  expect(rows[0].slice(0, 6)).toEqual(['bucket-0', '3', expect.any(String), '–', 'at least 0', 'at least 0'])
 })
 
 test.runIf(hasNats)('a host shows its readiness, its lag and the keys that it has not uploaded', async () => {
@@ -115,9 +117,38 @@ test('the status and the dashboard show an isolated node until it is reconnected
   expect(cluster.status().nodes.map(({ isolated }) => isolated)).toEqual([false, true, false])
   expect(view()).toMatchObject({
     notices: ['Node 2 is isolated from the other nodes. Buckets use the other nodes.'],
+    events: ['Node 2 is isolated.'],
     copies: { wanted: 3, fewest: 2 },
     tiles: { 'Nodes up': { value: '2 of 3' } },
   })
   cluster.faults.heal()
-  expect(view()).toMatchObject({ notices: [], copies: { fewest: 3 } })
+  expect(view()).toMatchObject({ notices: [], events: ['Node 2 is reconnected.'], copies: { fewest: 3 } })
+})
+
+test('an outage is reported as one, with its failures and without a latency', async () => {
+  const { cluster, view } = await monitored({ nodes: 3, timeout: 300 })
+  const orders = cluster.bucket('orders')
+  for (const node of [2, 3]) cluster.faults.kill(node, 60_000)
+  await expect.poll(() => view().tiles['Nodes up'].value).toBe('1 of 3')
+  await expect(orders.put('first', 1)).rejects.toThrow()
+  const { notices, tiles } = view()
+  expect(notices[0]).toBe('Requests fail, because too few nodes are reachable for the bucket orders.')
+  expect(notices.join()).not.toContain('use the other nodes')
+  expect(tiles).toMatchObject({
+    'Requests per second': { value: '1' },
+    'Failures per second': { value: '1', isAlarming: true },
+    'Write latency, p99': { value: '–' },
+  })
+})
+
+test('a write whose condition is not met and a listing each count as one request', async () => {
+  const { cluster, view } = await monitored()
+  const orders = cluster.bucket('orders')
+  await orders.put('first', 1)
+  view()
+  await expect(orders.put('first', 2, { condition: 'absent' })).rejects.toThrow()
+  await orders.scan()
+  await orders.count()
+  const { tiles, values } = view()
+  expect([tiles['Requests per second'].value, ...values.slice(0, 3)]).toEqual(['3', 2, 1, 0])
 })

@@ -37,6 +37,13 @@ test('a count is unknown until every node has published it, and while a node cat
   expect(['orders', 'empty'].map(countOf)).toEqual([undefined, undefined])
 })
 
+test('a count is unknown while the ring changes', () => {
+  const { counters, countOf } = setUp()
+  const [first] = ring.nodes.map((node) => start(counters, node, ['orders']))
+  first?.publish({ ...ring, change: {} })
+  expect(countOf('orders')).toBeUndefined()
+})
+
 test('a restarted node replaces the counts of its previous incarnation', () => {
   const { counters, countOf } = setUp()
   for (const node of ring.nodes) start(counters, node, ['lost'])

@@ -37,6 +37,8 @@ Examples:
 type Metrics = Sample & { readonly title: string }
 
 const sampleMs = 1_000
+/** After this time without a reply, the screen says so instead of showing outdated figures. */
+const silentMsMax = 5_000
 /** The key codes of q, Ctrl+C and Escape. */
 const exitKeys = [0x71, 0x03, 0x1b]
 /** The columns that a narrow terminal leaves out, in this order. */
@@ -47,6 +49,7 @@ const optionalColumns = [
   'mean load time',
   'loads per second',
   'failed loads',
+  'other requests per second',
   'keys found',
   'replicas',
   'objects in memory',
@@ -102,11 +105,19 @@ async function follow(pipe: Pipe, server: Server): Promise<void> {
   enterFullScreen()
   try {
     while (!ended.signal.aborted) {
+      const problem = (text: string) => foldText(`${server.dir ?? server.host}: ${text}`, screenWidth())
+      const silent = setTimeout(() => drawFullScreen(problem('the server is not responding')), silentMsMax)
       // An error does not end the loop, because the connection is reopened if the application restarts.
-      const lines = await read(pipe).then(
-        (metrics) => linesOf(metrics, screenWidth()),
-        (error: Error) => foldText(`${server.dir ?? server.host}: ${error.message}`, screenWidth()),
-      )
+      const lines = await Promise.race([
+        read(pipe).then(
+          (metrics) => linesOf(metrics, screenWidth()),
+          (error: Error) => problem(error.message),
+        ),
+        new Promise<string[]>((resolve) => {
+          ended.signal.onabort = () => resolve([])
+        }),
+      ])
+      clearTimeout(silent)
       drawFullScreen(lines)
       await pause(sampleMs, undefined, { signal: ended.signal }).catch(() => {})
     }

@@ -3,9 +3,10 @@
 //
 // A get from shared memory takes about a microsecond, and reading the clock would add a good part of that.
 // These gets are therefore sampled, and each sample is weighted by the number of gets since the previous one.
-// Requests that use messages are all timed.
+// Requests that use messages are all timed, unless they fail: quick refusals would make an outage look fast.
 
 import { type ErrorCode, errorTable } from '../../base/errors.js'
+import { bucketOf } from '../../base/internal-key.js'
 import { getOrInsert } from '../../base/maps.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import type { Message } from '../../core/protocol/envelope.js'
@@ -21,6 +22,8 @@ import { now } from '../../runtime/threads/clock.js'
 const getsPerTimedMax = 61
 const mostValues = fieldsOf.bucket.indexOf('more')
 const writesField = fieldsOf.bucket.indexOf('writes')
+const unmetField = fieldsOf.bucket.indexOf('unmet')
+const listingsField = fieldsOf.bucket.indexOf('listings')
 
 type TransactionField = (typeof fieldsOf.transaction)[number]
 
@@ -62,6 +65,10 @@ export class Meter {
     this.values[bucket + writesField]!++
   }
 
+  countListing(bucket: number): void {
+    this.values[bucket + listingsField]!++
+  }
+
   /** Returns the start time of a shared-memory read, for `endGets`, or 0 if the read is not sampled. */
   beginGets(): Millis {
     return this.untimed < this.untimedMax ? 0 : now()
@@ -83,7 +90,9 @@ export class Meter {
     const kind = kindOf(message)
     const hasResponded = code === undefined || code === 'condition-failed'
     this.counters.countOperation(this.thread, kind, hasResponded ? 'ok' : errorTable[code].outcome)
-    this.counters.countLatency(this.thread, latencyKindOf[kind], now() - begunAt, 1)
+    if (hasResponded) this.counters.countLatency(this.thread, latencyKindOf[kind], now() - begunAt, 1)
+    if (code === 'condition-failed' && message.type === 'put')
+      this.values[this.bucket(bucketOf(message.key)) + unmetField]!++
   }
 
   countTransaction(field: TransactionField, by = 1): void {

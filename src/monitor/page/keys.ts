@@ -24,8 +24,10 @@ const latest = new Map<HTMLElement, Promise<HTMLElement[]>>()
 /** Shows the content, or the reason why it failed. `isMore` appends it in place of the "More keys" button. */
 async function fill(pane: HTMLElement, isMore: boolean, content: Promise<HTMLElement[]>): Promise<void> {
   latest.set(pane, content)
+  pane.setAttribute('aria-busy', 'true')
   const children = await content.catch((error: Error) => [element('p', error.message)])
   if (latest.get(pane) !== content) return
+  pane.removeAttribute('aria-busy')
   if (isMore) pane.lastElementChild?.remove()
   else pane.replaceChildren()
   pane.append(...children)
@@ -45,7 +47,9 @@ async function keyItems(bucket: string, prefix: string, cursor: string): Promise
     return listItem(button, () => {
       byId('keys-list').querySelector('[aria-current]')?.removeAttribute('aria-current')
       button.setAttribute('aria-current', 'true')
-      void fill(byId('keys-value'), false, valueItems(bucket, key))
+      const pane = byId('keys-value')
+      // On a narrow screen, the value is below the list.
+      void fill(pane, false, valueItems(bucket, key)).then(() => pane.scrollIntoView({ block: 'nearest' }))
     })
   })
   if (page.sampleSize !== undefined && cursor === '') {

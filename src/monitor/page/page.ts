@@ -33,18 +33,23 @@ const retryMs = 3_000
 
 let plots: Plot[] = []
 let history: At<Sample['values']>[] = []
+/** When the open connection last delivered an event, or 0 if there is no such connection. */
 let receivedAt = 0
 
+/** While the connection is lost, the status is a banner, and the figures are marked as outdated. */
 function showStatus(text: string, isLost: boolean): void {
   const place = byId('connection')
   if (place.textContent !== text) place.textContent = text
   place.className = isLost ? 'lost' : ''
+  document.body.classList.toggle('stale', isLost)
 }
 
 function begin(start: Start): void {
   byId('title').textContent = start.title
   document.title = start.title
   history = start.history
+  // Emptying the page would otherwise scroll it to the top.
+  const { scrollY } = window
   for (const { chart } of plots) chart.close()
   // After a reconnection, the server may be a different program with different tables.
   for (const id of ['notices', 'tiles', 'panels', 'tables', 'events', 'node-panels', 'node-tables'])
@@ -65,6 +70,7 @@ function begin(start: Start): void {
   })
   for (const event of start.events) showEvent(event)
   if (start.last !== undefined) show(start.last)
+  window.scrollTo({ top: scrollY })
 }
 
 function show(sample: Sample): void {
@@ -99,10 +105,7 @@ function draw({ panel, chart, first }: Plot): void {
   const series = panel.lines.map((name, line) => ({
     name,
     as: 'line' as const,
-    points: history.flatMap(([at, values]) => {
-      const value = values[first + line]
-      return typeof value === 'number' ? [[(at - now) / 1000, value] as const] : []
-    }),
+    points: history.map(([at, values]) => [(at - now) / 1000, values[first + line] ?? Number.NaN] as const),
   }))
   const y = { title: panel.unit === 'count' ? '' : panel.unit, ...(panel.scale && { scale: panel.scale }) }
   const oldest = (now - (history[0]?.[0] ?? now)) / 1000
@@ -206,10 +209,12 @@ function connect(): void {
       `The limit of ${pagesMax} open dashboards is reached. This page connects when another one is closed.`,
       true,
     )
+    receivedAt = 0
     events.close()
     setTimeout(connect, retryMs)
   })
   events.addEventListener('error', () => {
+    receivedAt = 0
     if (!byId('connection').textContent?.startsWith('The program has exited'))
       showStatus('The server is not responding. This page reconnects automatically.', true)
     if (events.readyState === EventSource.CLOSED) setTimeout(connect, retryMs)
@@ -218,8 +223,8 @@ function connect(): void {
 
 setInterval(() => {
   const silentMs = Date.now() - receivedAt
-  if (byId('connection').className === '' && receivedAt > 0 && silentMs > silentMsMax)
-    showStatus(`no update for ${Math.round(silentMs / 1000)} seconds`, false)
+  if (receivedAt > 0 && silentMs > silentMsMax)
+    showStatus(`The server has sent no update for ${Math.round(silentMs / 1000)} seconds.`, true)
 }, 1_000)
 
 new ResizeObserver(() => drawPlots(true)).observe(byId('tiles'))

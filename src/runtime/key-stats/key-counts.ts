@@ -30,10 +30,11 @@ export class KeyCountWriter {
     for (const { kind, name } of counters.groupsOf(node)) if (kind === 'keys') this.placeOf(name)
   }
 
-  /** `ring` is undefined while the node may be missing writes. */
+  /** `ring` is undefined while the node may be missing writes. Nodes disagree on owners while it changes. */
   publish(ring: Ring | undefined): void {
     const prefixes = this.keyStats.prefixes()
-    if (ring === undefined || prefixes === undefined) return this.counters.resetGroups(this.node, 'keys')
+    if (ring === undefined || ring.change !== undefined || prefixes === undefined)
+      return this.counters.resetGroups(this.node, 'keys')
     let hasOthers = false
     for (const prefix of prefixes) {
       const bucket = bucketOf(prefix as Key)

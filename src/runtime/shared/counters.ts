@@ -146,8 +146,11 @@ export type LatencyKind = (typeof latencyKinds)[number]
 
 /** The counters in each kind of group, at most `fieldsMax` per kind. */
 export const fieldsOf = {
-  /** Gets by the number of values that they returned, and successful writes. */
-  bucket: ['missing', 'one', 'two', 'three', 'more', 'writes'],
+  /**
+   * Gets by the number of values that they returned, successful writes, writes whose condition was not met,
+   * and calls that list or count keys.
+   */
+  bucket: ['missing', 'one', 'two', 'three', 'more', 'writes', 'unmet', 'listings'],
   /** Cache calls by outcome, then the statistics of loads, and the requests that were not sent. */
   cache: [
     'hits',
