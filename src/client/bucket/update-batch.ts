@@ -321,7 +321,7 @@ class UpdateBatch {
     return context && writes.bucket.sourceOf(key).token(context, hash, read?.fastest ?? 0)
   }
 
-  /** If an exact key's version may not be final, the round still uses it, and its put or `confirm` checks it. */
+  /** If an exact key's version may not be final, the round uses it, and its put or `confirm` checks it. */
   private readShared(): Version | undefined {
     const { writes, userKey, isExplained } = this.first
     const { core, keys, bucket } = writes

@@ -32,12 +32,9 @@ export function hasRoom(count: number, queued: number): boolean {
 
 /** The error for a call for which `hasRoom` is false. */
 export function tooManyRequests(count: number, what = 'requests'): RingspunError {
-  const limit =
-    count < limits.requestsInFlightMax
-      ? 'and the remaining places are kept for other keys'
-      : 'which is the limit'
+  const rest = hasRoom(count, 0) ? 'and keeps the remaining places for other keys' : 'which is the limit'
   const advice = what === 'requests' ? ', or use putMany and getMany, which send a part at a time' : ''
-  const reason = `this thread has ${count} open ${what}, ${limit}: await some of them${advice}`
+  const reason = `this thread has ${count} open ${what}, ${rest}: await some of them${advice}`
   const details = { limit: limits.requestsInFlightMax, shed: true }
   return withoutStack(() => new RingspunError('overloaded', reason, details))
 }

@@ -5,18 +5,14 @@
 import type { Millis } from '../../../base/units.js'
 
 export class Line {
+  /** The shorter of the last two turns, so one slow function or pause costs no other call its turn. */
+  turnMs: Millis = 0
   private ownMovedAt: Millis = 0
   private turnEndedAt: Millis = 0
   private lastTurnMs: Millis = 0
-  private steadyTurnMs: Millis = 0
 
   get movedAt(): Millis {
     return this.ownMovedAt
-  }
-
-  /** The shorter of the last two turns, so one slow function or pause costs no other call its turn. */
-  get turnMs(): Millis {
-    return this.steadyTurnMs
   }
 
   advance(at: Millis): void {
@@ -27,7 +23,7 @@ export class Line {
   noteTurn(startedAt: Millis, at: Millis): void {
     // The updates that share a write count once.
     if (startedAt < this.turnEndedAt) return
-    this.steadyTurnMs = Math.min(this.lastTurnMs, at - startedAt)
+    this.turnMs = Math.min(this.lastTurnMs, at - startedAt)
     this.lastTurnMs = at - startedAt
     this.turnEndedAt = at
   }
