@@ -8,7 +8,7 @@ import { checkLoadOptions, type LoadOptions, type Phase } from '../../lab/load/o
 import type { LoadReport, Row } from '../../lab/load/report.js'
 import { type Costs, type Division, divide, type Prediction, predict } from '../../lab/load/scale.js'
 import { parseClusterUrl } from '../../lab/load/targets/in-process.js'
-import { Cluster } from '../../processes/open.js'
+import { openOwnCluster } from '../../lab/load/targets/own-cluster.js'
 import { UsageError } from '../terminal/arguments.js'
 import { print, printJson } from '../terminal/output.js'
 import { table } from '../terminal/table.js'
@@ -68,7 +68,7 @@ async function measure(
   isQuiet: boolean,
 ): Promise<Measurement> {
   const { client, hasDefaultWarmUp } = checkLoadOptions({ ...options, target })
-  const cluster = await Cluster.open({
+  const cluster = await openOwnCluster({
     ...parseClusterUrl(target),
     ...(division && { nodes: division.nodes }),
   })

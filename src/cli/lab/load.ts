@@ -78,6 +78,7 @@ const options: readonly Option[] = [
   },
   { name: 'keep', help: 'leave the keys under --prefix on the target' },
   { name: 'reuse', help: 'use the keys that an earlier run kept under --prefix, and keep them' },
+  { name: 'allow-evictions', help: 'run even if the server may evict its existing keys to make room' },
   { name: 'seed', value: 'N', help: 'the same seed gives the same random numbers', default: '1' },
   {
     name: 'event',
@@ -106,7 +107,7 @@ const options: readonly Option[] = [
 const help = `Usage: ringspun load [--target URL] [--workload NAME] [OPTIONS]
 
 Measures throughput and latency, and checks every read against the acknowledged writes. A target is one of:
-  cluster:                 a new cluster in this process; cluster:?nodes=4&dir=./data&w=3 sets options of Cluster.open
+  cluster:                 a new cluster in this process; cluster:?nodes=4&dir=./load&w=3 sets options of Cluster.open
   cache:?memory=64mb       a new shared cluster.cache with this budget; also takes nodes and threads
   redis://HOST:PORT        ringspun serve, Redis, Valkey or a Redis Cluster. The run uses its own keys and deletes them
   rediss://default@HOST    a server with TLS (&ca=FILE names the CA), with the password in RINGSPUN_PASSWORD
@@ -176,6 +177,7 @@ function loadOptions(given: Arguments): CommonOptions {
     prefix: given['prefix']?.toString(),
     keep: given['keep'] === true,
     reuse: given['reuse'] === true,
+    allowEvictions: given['allow-evictions'] === true,
     arrivals: given['rate']?.toString() ?? rateOfLevels(sla),
     keys: integerOption(given, 'keys', 1, 100_000_000),
     events: listOption(given, 'event'),

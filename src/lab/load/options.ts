@@ -129,6 +129,8 @@ export interface LoadOptions {
   readonly keep?: boolean
   /** Uses the keys that an earlier run kept under `prefix` instead of writing them, and keeps them again. */
   readonly reuse?: boolean
+  /** Runs even if a server may evict its existing keys to make room. Such a run is refused otherwise. */
+  readonly allowEvictions?: boolean
   /** Faults and membership changes during the run, such as `['10s kill node 2']`. Only for clusters. */
   readonly events?: readonly string[]
   /** Latency targets, such as `['p99.9=20ms@5000rps']`. Missed targets appear in the report's `problems`. */
@@ -147,7 +149,7 @@ export interface LoadOptions {
   /** Called once per second with that second's metrics. */
   readonly onRow?: OnRow
   /**
-   * Called before any write if the run may evict other data or fail, or if the keys of an earlier run were
+   * Called before any write if the run may fail or is allowed to evict, or if the keys of an earlier run were
    * deleted or are missing. The run waits for a returned promise.
    */
   readonly onWarning?: (warning: string) => unknown
@@ -192,6 +194,7 @@ export const loadShape: Shape<LoadOptions> = {
   ),
   keep: checkFlag,
   reuse: checkFlag,
+  allowEvictions: checkFlag,
   bucket: onUse,
   verify: checkFlag,
   histogramLog: nonEmptyString('the path of a file'),
@@ -237,6 +240,7 @@ export interface RunSettings extends Required<Pick<LoadOptions, 'onPhase' | 'onR
   readonly workload: string | Workload | WorkloadKind
   /** Whether the run warms up on throwaway keys, instead of running its workload for `warmUpMs`. */
   readonly hasDefaultWarmUp: boolean
+  readonly allowEvictions: boolean
   readonly events: readonly LoadEvent[]
   readonly sla: readonly ServiceLevel[]
 }
@@ -349,5 +353,6 @@ export function checkLoadOptions(given: LoadOptions): RunSettings {
   const types = templates.length === 0 ? undefined : templates.map(({ name }) => levelTypeOf(name))
   const levels = sla.map((text) => parseServiceLevel(text, types))
   const hasDefaultWarmUp = !isCounted && options.warmUpSeconds === undefined
-  return { client, target, workload, hasDefaultWarmUp, events, sla: levels, onPhase, onRow, onWarning }
+  const rules = { hasDefaultWarmUp, allowEvictions: options.allowEvictions === true, events, sla: levels }
+  return { client, target, workload, ...rules, onPhase, onRow, onWarning }
 }

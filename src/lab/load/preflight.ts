@@ -1,22 +1,24 @@
 // Compares a workload with its target before anything is written. It refuses a run that cannot do what was
-// asked, and warns about one that may displace other data.
+// asked, or that may displace other data without permission.
 
 import type { Prepared } from './client.js'
 import { optionError } from './option-error.js'
 import type { RunSettings } from './options.js'
 import type { ServerReport } from './report.js'
 import type { Target } from './targets/connection.js'
+import { throwawayKeysMax, throwawayValueBytesMax } from './throwaway-keys.js'
 
 /** Rough allowances for the bookkeeping of a key in Redis, and for the size classes of its allocator. */
 const keyOverheadBytes = 100
 const allocationFactor = 1.25
 
 export function refuseUnfitRun(
-  { sla, client, target }: RunSettings,
+  settings: RunSettings,
   prepared: readonly Prepared[],
   servers: readonly ServerReport[],
   isCache: boolean,
 ): void {
+  const { sla, client, target } = settings
   const types = [...new Set(prepared.flatMap((each) => each.types ?? []))]
   for (const { kind, text } of sla) {
     if (kind === undefined || types.length === 0 || types.includes(kind)) continue
@@ -40,6 +42,12 @@ export function refuseUnfitRun(
       )
     }
   }
+  const [risk] = settings.allowEvictions ? [] : evictionRisks(settings, prepared[0] as Prepared, servers)
+  if (risk !== undefined)
+    throw optionError(
+      'target',
+      `${risk}: use fewer --keys or a server with more room, or pass --allow-evictions`,
+    )
 }
 
 /** Compared runs that overwrite each other's keys would each accuse the server of losing writes. */
@@ -68,18 +76,35 @@ export function evictableKeys({ evictionPolicy = '', keys = 0, expiringKeys = 0 
 }
 
 export function warningsBeforeRun(
-  { client }: RunSettings,
+  settings: RunSettings,
+  prepared: Prepared,
+  servers: readonly ServerReport[],
+): string[] {
+  const unfound = servers
+    .filter(({ deniedCommands }) => deniedCommands.includes('CLUSTER SLOTS'))
+    .map(
+      ({ address }) =>
+        `${address} is a node of a Redis Cluster: allow CLUSTER SLOTS, so that the other primaries can be found`,
+    )
+  return [...unfound, ...evictionRisks(settings, prepared, servers)]
+}
+
+function evictionRisks(
+  { client, hasDefaultWarmUp }: RunSettings,
   { entryBytes }: Prepared,
   servers: readonly ServerReport[],
 ): string[] {
   const newKeys = client.reuse ? 0 : client.keys / servers.length
+  const bytesOf = (keys: number, bytes: number) => keys * (bytes * allocationFactor + keyOverheadBytes)
+  // The warm-up writes its throwaway keys while the initial keys are stored.
+  const warmUpKeys = hasDefaultWarmUp ? Math.min(throwawayKeysMax / servers.length, 2 * newKeys) : 0
   const needed =
-    entryBytes === undefined ? undefined : newKeys * (entryBytes * allocationFactor + keyOverheadBytes)
+    entryBytes === undefined
+      ? undefined
+      : bytesOf(newKeys, entryBytes) + bytesOf(warmUpKeys, Math.min(entryBytes, throwawayValueBytesMax))
   const size = (bytes: number) => `${(bytes / 2 ** 20).toFixed(1)} MiB`
   return servers.flatMap((server) => {
-    const { address, memoryBytes = 0, memoryBytesMax = 0, deniedCommands } = server
-    if (deniedCommands.includes('CLUSTER SLOTS'))
-      return `${address} is a node of a Redis Cluster: allow CLUSTER SLOTS, so that the other primaries can be found`
+    const { address, memoryBytes = 0, memoryBytesMax = 0 } = server
     const free = Math.max(0, memoryBytesMax - memoryBytes)
     const others = evictableKeys(server)
     if (memoryBytesMax === 0 || others === 0 || (needed !== undefined && needed <= free)) return []

@@ -74,6 +74,16 @@ describe.runIf(hasRedis)('a real Redis', () => {
     expect(report.check.disappearances).toBeGreaterThan(1000)
   })
 
+  test('is refused before any write if the run would evict its keys', async () => {
+    const { path } = await startRedis('--maxmemory', '4mb', '--maxmemory-policy', 'allkeys-lru')
+    const client = clientOf({ path })
+    await client.set('session', 'ann')
+    const target = `redis://${host}:${await endpoint(() => path)}`
+    await expect(runLoad({ target, keys: 6000, requests: 10 })).rejects.toThrow('--allow-evictions')
+    expect(await client.keys('*')).toEqual(['session'])
+    expect(await runLoad({ target, keys: 20, requests: 10 })).toMatchObject({ verdict: 'passed' })
+  })
+
   test('loses writes in a failover to a lagging replica, although every key is written again', async () => {
     const primary = await startRedis('--repl-diskless-sync-delay', '0')
     let link = primary.path

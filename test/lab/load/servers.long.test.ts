@@ -79,7 +79,12 @@ async function runWith({ target, nodes }: Setup, fault: Fault, more = {}): Promi
     for (const before = reads; reads < before + 20 && !stop.signal.aborted; ticks++) await pause(100)
   }
   const options = { target, workload, keys, inFlight: 2, seconds: 600, warmUpSeconds: 0, signal: stop.signal }
-  const run = runLoad({ ...options, ...more, onWarning: (warning) => early.push(warning) })
+  const run = runLoad({
+    ...options,
+    allowEvictions: true,
+    ...more,
+    onWarning: (warning) => early.push(warning),
+  })
   const script = served().then(() => fault(nodes[0], served, ticks))
   const [report] = await Promise.all([run, script].map((each) => each.finally(() => stop.abort())))
   return [report, early]

@@ -28,6 +28,7 @@ import {
   type Scanned,
   type Target,
 } from './connection.js'
+import { openOwnCluster } from './own-cluster.js'
 import { optionsInUrl } from './target-url.js'
 
 /** Returns the cluster's default properties, overridden by those that the workload and the caller set. */
@@ -150,17 +151,16 @@ class ClusterConnection implements Connection {
 
 // An in-process cluster as a target. Either the caller has opened it, or it is opened for the run.
 
-/** Parses a URL such as `cluster:?nodes=4&dir=./data` into options that `Cluster.open` takes and checks. */
+/** Parses a URL such as `cluster:?nodes=4&dir=./load` into options that `Cluster.open` takes and checks. */
 export function parseClusterUrl(text: string): ClusterOptions {
-  const options: ClusterOptions = optionsInUrl(text, 'cluster:?nodes=4&dir=./data')
+  const options: ClusterOptions = optionsInUrl(text, 'cluster:?nodes=4&dir=./load')
   if (options.store !== undefined && options.dir === undefined)
     throw optionError('target', `store=${options.store} has no effect in memory: add dir=PATH to the target`)
   return options
 }
 
 export async function openCluster(options: ClusterOptions, name: string, prefix: string): Promise<Target> {
-  const { Cluster } = await import('../../../processes/open.js')
-  const cluster = await Cluster.open(options)
+  const cluster = await openOwnCluster(options)
   const isTemporary = options.dir === undefined
   const nodes = cluster.status().nodes.length
   const description = isTemporary
