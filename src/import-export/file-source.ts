@@ -1,7 +1,7 @@
 // Turns a file or stream into export lines. It reads JSON Lines, JSON arrays and CSV.
 //
-// Invariant: every record of the input yields an entry or a fault. Only blank lines, and the titles and
-// headers that the notes mention, yield nothing.
+// Invariant: every record of the input yields an entry or a fault. Only blank lines, and the titles,
+// headers and totals that the notes mention, yield nothing.
 
 import { statSync } from 'node:fs'
 import { RingspunError } from '../base/errors.js'
@@ -9,21 +9,25 @@ import { limits } from '../base/limits.js'
 import { attempt } from '../base/system/attempt.js'
 import { describe } from '../client/arguments/keys.js'
 import { encodeValue } from '../client/values/codec.js'
-import { type CsvRow, peekSample, sampleOf, utf8Of } from '../tables/rows.js'
+import { peekSample, sampleOf, utf8Of } from '../tables/rows.js'
 import { type Fault, readText, type Source } from '../tables/text.js'
 import { type Csv, type CsvOptions, detectCsv } from './csv-columns.js'
 import { dumpWarning } from './dump-records.js'
 import { type BucketRules, jsonTextOf, notUtf8 } from './entries.js'
 import { convert, IndexedStrings } from './field-types.js'
 import { type JsonRecord, JsonSplitter } from './json-records.js'
-import { parsePlainJson, refuse, toJson } from './json-values.js'
+import { isObject, type Json, parsePlainJson, refuse, toJson } from './json-values.js'
 import { mistakenFormatOf } from './mistaken-formats.js'
-import { EmptyKeyParts, findField, joinKey, keyPartsIn } from './record-keys.js'
+import { EmptyKeyParts, findField, joinKey, keyFields, keyPartsIn } from './record-keys.js'
 import type { ImportSource, SourceLine } from './source.js'
+import { cellsOf } from './totals.js'
+import { TotalsFilter } from './totals-filter.js'
 
 /** For JSON, `key` names the property that holds the key, and each whole object becomes a value. */
 export interface FileOptions extends CsvOptions {
   readonly encoding?: string | undefined
+  /** What to do with a row of totals. By default, it is a fault. */
+  readonly totals?: 'skip' | 'keep' | undefined
 }
 
 interface KeyedValue {
@@ -42,6 +46,7 @@ export class FileSource implements ImportSource {
   private indexed: IndexedStrings | undefined
   private emptyParts = new EmptyKeyParts()
   private dumpWarning: string | undefined
+  private totals = new TotalsFilter(undefined)
 
   constructor(
     private readonly source: Source,
@@ -53,6 +58,7 @@ export class FileSource implements ImportSource {
   async *lines(rules: BucketRules): AsyncGenerator<SourceLine> {
     const { source, options } = this
     this.emptyParts = new EmptyKeyParts()
+    this.totals = new TotalsFilter(options.totals)
     const name = typeof source === 'string' ? source : 'standard input'
     const fault: Fault = (line, reason) => {
       const place = line === undefined ? name : `${name}, line ${line}`
@@ -74,17 +80,27 @@ export class FileSource implements ImportSource {
       for (const row of rows) {
         const place = `line ${row.line}`
         number++
-        yield row.error === undefined
-          ? this.lineOf(place, () => rowRecord(row, number, csv))
-          : { place, fault: row.error }
+        if (row.error !== undefined) {
+          yield { place, fault: row.error }
+          continue
+        }
+        const cells = csv.names.map((_, at) => utf8Of(row.cells[at] as string))
+        const named = [...cells.entries()].filter(([at]) => csv.names[at] !== '')
+        const position = number
+        const line = this.totals.pass(place, cellsOf(named, csv.keys), () =>
+          this.lineOf(place, () => rowRecord(cells, position, csv)),
+        )
+        if (line !== undefined) yield line
       }
     }
+    yield* this.totals.end()
   }
 
   get notes(): readonly string[] {
     return [
       ...(this.csv === undefined ? [] : csvNotes(this.csv)),
       ...(this.indexed?.warnings ?? []),
+      ...this.totals.notes,
       ...this.emptyParts.warnings,
       ...(this.dumpWarning === undefined ? [] : [this.dumpWarning]),
     ]
@@ -103,9 +119,8 @@ export class FileSource implements ImportSource {
     this.indexed = new IndexedStrings(rules, [...unused])
     let number = 0
     let converted = 0
-    const read = (json: Buffer): KeyedValue => {
-      const value = parsePlainJson(jsonTextOf(json, rules))
-      const keyParts = key === undefined ? [String(number)] : keyPartsIn(value, key)
+    const read = (value: unknown, position: number): KeyedValue => {
+      const keyParts = key === undefined ? [String(position)] : keyPartsIn(value, key)
       for (const [path, type] of types ?? []) {
         const field = findField(value, path)
         if (field === undefined) continue
@@ -122,12 +137,40 @@ export class FileSource implements ImportSource {
         number++
         if ('fault' in record) yield record
         else if (isExport) yield { place: record.place, entry: record.json }
-        else yield this.lineOf(record.place, () => read(record.json))
+        else
+          yield* this.jsonLine(
+            record.place,
+            () => parsePlainJson(jsonTextOf(record.json, rules)),
+            number,
+            read,
+          )
       }
     }
+    yield* this.totals.end()
     const [path] = unused
     if (converted > 0 && path !== undefined)
       throw fault(undefined, `--types names the property ${describe(path)}, which no record has`)
+  }
+
+  private jsonLine(
+    place: string,
+    parse: () => unknown,
+    position: number,
+    read: (value: unknown, position: number) => KeyedValue,
+  ): SourceLine[] {
+    let value: unknown
+    try {
+      value = parse()
+    } catch (error) {
+      return [faultOf(place, error)]
+    }
+    const cells = isObject(value as Json) && !ArrayBuffer.isView(value) ? Object.entries(value as object) : []
+    const { key } = this.options
+    const keys = key === undefined ? [] : keyFields(key, false)
+    const line = this.totals.pass(place, cellsOf(cells, keys), () =>
+      this.lineOf(place, () => read(value, position)),
+    )
+    return line === undefined ? [] : [line]
   }
 
   private lineOf(place: string, read: () => KeyedValue): SourceLine {
@@ -139,10 +182,14 @@ export class FileSource implements ImportSource {
       this.dumpWarning ??= dumpWarning(value)
       return { place, entry: Buffer.from(JSON.stringify({ key, value: toJson(value) })) }
     } catch (error) {
-      if (!(error instanceof RingspunError)) throw error
-      return { place, fault: error.message }
+      return faultOf(place, error)
     }
   }
+}
+
+function faultOf(place: string, error: unknown): SourceLine {
+  if (!(error instanceof RingspunError)) throw error
+  return { place, fault: error.message }
 }
 
 /** A path that cannot be examined is not a pipe; reading it reports the problem. */
@@ -181,8 +228,12 @@ async function* jsonRecords(
 }
 
 /** The key and the cells without a type keep their text, so `0017` keeps its zeros. */
-function rowRecord(row: CsvRow, number: number, { names, keys, value, types }: Csv): KeyedValue {
-  const cells = names.map((_, at) => utf8Of(row.cells[at] as string) ?? refuse(notUtf8))
+function rowRecord(
+  decoded: readonly (string | undefined)[],
+  number: number,
+  { names, keys, value, types }: Csv,
+): KeyedValue {
+  const cells = decoded.map((cell) => cell ?? refuse(notUtf8))
   const keyParts = keys.length === 0 ? [String(number)] : keys.map((at) => cells[at] as string)
   const fields: unknown[] = cells
   for (const [at, type] of types) fields[at] = convert(cells[at], type, names[at] as string)

@@ -4,7 +4,7 @@ import type { BucketRules } from './entries.js'
 
 /** A line in the format of an export, or the reason why there is none. `place` is "line 7", for example. */
 export type SourceLine =
-  | { readonly place: string; readonly entry: Buffer }
+  | { readonly place: string; readonly entry: Buffer; readonly wasHeldBack?: true }
   | { readonly place: string; readonly fault: string }
 
 export interface ImportSource {

@@ -25,7 +25,7 @@ test.each([
     { memory, r: 2, w: 2 },
   ],
   [{ effective: true, r: 9 }, {}],
-  [{ overrides: { conflicts: 7 } }, {}],
+  [{ overrides: { valueBytesMax: -7 } }, {}],
   [null, {}],
 ])('the record %j gives a command the options %j', (record, wanted) => {
   const place = temporaryPlace()

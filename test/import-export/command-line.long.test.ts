@@ -53,7 +53,7 @@ test(
     expect(places).toEqual([...single, 'line 22 to line 102', 'line 104'])
 
     const table = 'id;name\n1;Ann\n2;Bob\n1;Cleo\n'
-    const rehearsed = importing(table, ...target, '--key', 'id', '--dry-run')
+    const rehearsed = importing(table, ...target, '--key', 'id', '--last-wins', '--dry-run')
     expect(rehearsed.stdout.split('\n')).toEqual([
       expect.stringMatching(/^2 keys would be imported into bucket default/),
       'Found 1 duplicate key; the last record wins: "1" on line 4',
@@ -63,7 +63,7 @@ test(
     expect([refused.status, rehearsed.status, await redis.say('DBSIZE')]).toEqual([1, 0, 0])
 
     await redis.say('SET', '2', 'old')
-    const report = JSON.parse(importing(table, ...target, '--key', 'id', '--json').stdout)
+    const report = JSON.parse(importing(table, ...target, '--key', 'id', '--last-wins', '--json').stdout)
     expect(report).toMatchObject({ written: 2, replaced: 1, duplicates: 1, faults: 0 })
 
     expect(importing(bad, '-', ...target).status).toBe(1)
@@ -107,7 +107,9 @@ test(
     expect(importing(large, ...dryRun).status).toBe(1)
     const flags = ['--value-max', '2000000', '--conflicts', 'last-write-wins']
     expect(importing(large, '--dir', dir, '--bucket', 'overridden', ...flags).status).toBe(0)
-    expect(importing(large, '--dir', dir, '--bucket', 'remembered').status).toBe(0)
+    const remembered = ['--dir', dir, '--bucket', 'remembered']
+    expect(importing(large, ...remembered, '--dry-run').stdout).not.toContain("conflicts 'last-write-wins'")
+    expect(importing(large, ...remembered, '--conflicts', 'last-write-wins').status).toBe(0)
 
     const cluster = await openCluster(options)
     for (const name of ['recorded', 'overridden', 'remembered']) {
@@ -138,3 +140,20 @@ test('an index sorts imported prices as numbers once their type is declared', as
     { key: 'a:1', value: { price: 263.5 } },
   ])
 })
+
+test(
+  'row numbers replace the records of another file only on request',
+  async () => {
+    const { port } = await serve('--dir', temporary(), '--nodes', '1', '--partitions', '4')
+    const target = ['--bucket', 'rows', '--port', String(port), '--row-number']
+    const [first, second] = ['item,note\nlamp,old\ndesk,new\n', 'item,note\nrug,red\n']
+    expect(importing(first, ...target).status).toBe(0)
+    expect(importing(second, ...target)).toMatchObject({
+      status: 1,
+      stderr: expect.stringContaining('--last-wins'),
+    })
+    expect(importing(first, ...target).status).toBe(0)
+    expect(importing(second, ...target, '--last-wins').status).toBe(0)
+  },
+  msMax,
+)

@@ -202,6 +202,7 @@ it('duplicate keys are recognized while the table of seen keys grows', () => {
   const keys = Array.from({ length: 20_000 }, (_, at) => Buffer.from(`user:${at}`))
   expect(keys.filter((key) => seen.add(key))).toHaveLength(keys.length)
   expect(keys.filter((key) => seen.add(key))).toEqual([])
+  expect([keys.every((key) => seen.has(key)), seen.has(Buffer.from('other'))]).toEqual([true, false])
 })
 
 it('a comment above JSON is refused as such, but a comment above CSV is a title', async () => {

@@ -199,11 +199,12 @@ async function attachToDirectory(
   last: LastOptions,
   isClosed: boolean,
 ): Promise<DataConnection> {
-  const flags = overridesOf(given)
-  const { conflicts, valueBytesMax } = { ...(isClosed && last.overrides), ...flags }
-  // The directory remembers the flags, so a dry run only assumes them.
+  const conflicts = choiceOption(given, 'conflicts', ['siblings', 'last-write-wins'])
+  const valueMax = integerOption(given, 'value-max', 1, limits.valueBytesMaxCeiling)
+  const valueBytesMax = valueMax ?? (isClosed ? last.overrides.valueBytesMax : undefined)
+  // The directory remembers the limit, so a dry run only assumes it.
   const isDryRun = given['dry-run'] === true
-  const remembered = isDryRun ? {} : flags
+  const remembered = isDryRun || valueMax === undefined ? {} : { valueBytesMax: valueMax }
   const options = {
     // A running holder may exit at any moment, so the application's options are always passed.
     ...withValueLimit(last.application, { ...last.overrides, ...remembered }),
@@ -280,17 +281,8 @@ async function isUnattended(dir: string): Promise<boolean> {
   }
 }
 
-function overridesOf(given: Arguments): Overrides {
-  const conflicts = choiceOption(given, 'conflicts', ['siblings', 'last-write-wins'])
-  const valueBytesMax = integerOption(given, 'value-max', 1, limits.valueBytesMaxCeiling)
-  return {
-    ...(conflicts !== undefined && { conflicts }),
-    ...(valueBytesMax !== undefined && { valueBytesMax }),
-  }
-}
-
 /** Whether the bucket's mode is still undecided, and can be `conflicts`. A Redis database has no siblings. */
-function isNewBucket(cluster: ImportTarget, bucket: string, conflicts: Overrides['conflicts']): boolean {
+function isNewBucket(cluster: ImportTarget, bucket: string, conflicts: ClusterOptions['conflicts']): boolean {
   const isDatabase = bucket === 'default' || isDatabaseBucket(bucket)
   return !cluster.hasBucket(bucket) && !(isDatabase && conflicts === 'siblings')
 }

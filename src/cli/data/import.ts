@@ -7,13 +7,12 @@
 import { existsSync, statSync } from 'node:fs'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
-import { type BucketRules, entryOf, liveVersions } from '../../import-export/entries.js'
+import type { BucketRules } from '../../import-export/entries.js'
 import { dateTypes } from '../../import-export/field-dates.js'
 import { numberTypes } from '../../import-export/field-numbers.js'
 import { type FieldTypes, fieldTypes } from '../../import-export/field-types.js'
 import { type FileOptions, FileSource } from '../../import-export/file-source.js'
-import { checkStoredBucket, concernsLine } from '../../import-export/import-lines.js'
-import { SeenKeys } from '../../import-export/seen-keys.js'
+import { checkStoredBucket } from '../../import-export/import-lines.js'
 import type { ImportSource } from '../../import-export/source.js'
 import { isRedisUrl, withoutCredentials } from '../../redis-client/address.js'
 import { quotings } from '../../tables/rows.js'
@@ -34,6 +33,7 @@ import {
   readWithBucket,
   UsageError,
 } from '../terminal/arguments.js'
+import { RecordCheck } from './import-check.js'
 import { RedisSource } from './import-redis.js'
 import { type CheckedLine, ImportSummary } from './import-summary.js'
 
@@ -45,6 +45,13 @@ const fileOptions: readonly Option[] = [
     default: 'key',
   },
   { name: 'row-number', help: 'use the position of each record as its key, starting at 1' },
+  { name: 'last-wins', help: 'let a record replace a different one with the same key or row number' },
+  {
+    name: 'totals',
+    value: 'MODE',
+    help: 'skip rows of totals, or keep them as records',
+    default: 'refuse them',
+  },
   {
     name: 'types',
     value: 'A=TYPE,...',
@@ -85,7 +92,8 @@ Valkey or Redis Cluster. Without FILE, the command reads standard input.
 
 A file is validated first. If any record is invalid, nothing is written. From standard input and
 from Redis, the valid records are imported and the others are listed. The exit code is 0 only if
-everything was imported.
+everything was imported. Different records with the same key, and rows of totals, are invalid
+unless --last-wins or --totals settles them.
 
 Options:
 ${optionLines(options)}
@@ -117,20 +125,18 @@ async function runImport(args: readonly string[]): Promise<number> {
   const isDryRun = given['dry-run'] === true
   const isExact = given['exact'] === true
   const summary = new ImportSummary(bucket, source, { isDryRun, isJson: given['json'] === true })
+  const check = new RecordCheck(source, summary, given['last-wins'] === true)
   let connection: DataConnection | undefined
   try {
-    connection = await openDataConnection(given).catch((error) =>
-      validateWithoutTarget(error, source, summary),
-    )
+    connection = await openDataConnection(given).catch((error) => validateWithoutTarget(error, check))
     if (connection !== undefined) {
       const { rules, notes } = await connection.prepareImport(bucket, isExact)
       summary.notes.push(...notes)
-      if (isDryRun) await dryRun(source, rules, summary)
-      else if (!source.isRereadable || (await validate(source, rules, summary))) {
+      if (given['row-number'] === true) await check.protectStoredRows(connection, bucket)
+      if (isDryRun) await dryRun(check, rules)
+      else if (!source.isRereadable || (await validate(check, rules))) {
         if (isExact) await connection.createExact(bucket)
-        await write(source, rules, summary, (lines) =>
-          (connection as DataConnection).importLines(bucket, lines),
-        )
+        await write(check, rules, (lines) => (connection as DataConnection).importLines(bucket, lines))
       }
     }
   } finally {
@@ -192,6 +198,7 @@ function fileOptionsOf(given: Arguments): FileOptions {
     header,
     quotes: choiceOption(given, 'quotes', quotings),
     encoding: text('encoding'),
+    totals: choiceOption(given, 'totals', ['skip', 'keep'] as const),
   }
 }
 
@@ -219,63 +226,35 @@ const defaultRules: BucketRules = {
 }
 
 /** Reports the invalid records of a file even if the target is unavailable. Rethrows if there are none. */
-async function validateWithoutTarget(
-  error: unknown,
-  source: ImportSource,
-  summary: ImportSummary,
-): Promise<undefined> {
+async function validateWithoutTarget(error: unknown, check: RecordCheck): Promise<undefined> {
+  const { source, summary } = check
   if (!(error instanceof RingspunError) || !source.isRereadable) throw error
-  if (await validate(source, defaultRules, summary)) throw error
+  if (await validate(check, defaultRules)) throw error
   summary.notes.push(`The default limits were used, because the target is unavailable: ${error.message}`)
   return undefined
 }
 
-/** Yields the records that can be written, and reports the others to the summary. */
-async function* checkedLines(
-  source: ImportSource,
-  rules: BucketRules,
-  summary: ImportSummary,
-  seen?: SeenKeys,
-): AsyncGenerator<CheckedLine> {
-  for await (const line of source.lines(rules)) {
-    const { place } = line
-    if ('fault' in line) {
-      summary.addFault(place, line.fault)
-      continue
-    }
-    try {
-      const entry = entryOf(line.entry, rules)
-      const isExpired = liveVersions(entry, Date.now()).length === 0
-      const isDuplicate = !isExpired && seen?.add(entry.key) === false
-      summary.flushFaults()
-      yield { place, text: line.entry, key: entry.key, isExpired, isDuplicate }
-    } catch (error) {
-      if (!concernsLine(error)) throw error
-      summary.addFault(place, error.message)
-    }
-  }
-}
-
 /** Resolves with whether every record is valid. */
-async function validate(source: ImportSource, rules: BucketRules, summary: ImportSummary): Promise<boolean> {
-  for await (const _line of checkedLines(source, rules, summary));
-  return summary.refuseIfFaulty()
+async function validate(check: RecordCheck, rules: BucketRules): Promise<boolean> {
+  for await (const _line of check.lines(rules));
+  return check.summary.refuseIfFaulty()
 }
 
-async function dryRun(source: ImportSource, rules: BucketRules, summary: ImportSummary): Promise<void> {
-  for await (const line of checkedLines(source, rules, summary, new SeenKeys())) summary.count(line)
+async function dryRun(check: RecordCheck, rules: BucketRules): Promise<void> {
+  const { source, summary } = check
+  for await (const line of check.lines(rules)) summary.count(line)
   if (source.isRereadable) summary.refuseIfFaulty()
 }
 
 async function write(
-  source: ImportSource,
+  check: RecordCheck,
   rules: BucketRules,
-  summary: ImportSummary,
   send: (lines: readonly Buffer[]) => ReturnType<DataConnection['importLines']>,
 ): Promise<void> {
+  const { summary } = check
   let hasSent = false
   try {
-    for await (const batch of batchesOf(checkedLines(source, rules, summary, new SeenKeys()), summary)) {
+    for await (const batch of batchesOf(check.lines(rules), summary)) {
       hasSent = true
       summary.addBatch(batch, await send(batch.map(({ text }) => text)))
     }

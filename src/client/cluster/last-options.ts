@@ -20,13 +20,12 @@ import {
 
 const file = 'options.json'
 const names = ['memory', 'valueBytesMax', 'reapAfterMs', ...defaultNames] as const
-const overrideNames = ['conflicts', 'valueBytesMax'] as const
+const overrideNames = ['valueBytesMax'] as const
 
 type Recorded = Pick<ClusterOptions, (typeof names)[number]>
 
-/** The flags of `ringspun import` that are remembered until the application next opens the directory. */
+/** An import's `--value-max`, which later commands need for its values until the application next opens. */
 export interface Overrides {
-  readonly conflicts?: NonNullable<ClusterOptions['conflicts']>
   readonly valueBytesMax?: number
 }
 

@@ -1,0 +1,94 @@
+// Recognizes the rows of totals that spreadsheets and reports add to a table.
+//
+// Invariant: a row counts as totals only if it holds the sum of a column. A label alone proves nothing,
+// because a company may be called Total.
+
+/** The cells of a row, each with the number or name of its column. */
+export type Cells = readonly (readonly [column: number | string, cell: unknown])[]
+
+const label =
+  /(?<!\p{L})(?:(?:sub|grand)?tot(?:als?|ale|ales|aal|alt|aux)|sum[ma]?|summ[ae]|som[am]|all|overall|(?:gesamt|zwischensumme|insgesamt)\p{L}*|razem|celkem|yhteensä|toplam|итого|всего)(?!\p{L})|[合总總小][計计]|합계/iu
+const amount = /^[-−+(]?\s*\p{Sc}?\s*-?\d[\d.,'’\s]*(?:\p{Sc}|%|[A-Z]{3})?\)?$/u
+
+/** A cell's number, read with a decimal point or with a decimal comma, and the unit of its last digit. */
+interface Reading {
+  readonly value: number
+  readonly unit: number
+}
+
+/** The sums of one column under both readings: of all records, and of those since the last row of totals. */
+interface Sums {
+  readonly all: number[]
+  readonly group: number[]
+}
+
+function readingsOf(cell: unknown): readonly Reading[] {
+  const text = typeof cell === 'string' ? cell.trim() : typeof cell === 'number' ? String(cell) : ''
+  if (text.length > 40 || !amount.test(text)) return []
+  const sign = /[-−(]/.test(text) ? -1 : 1
+  return ['.', ','].map((point) => {
+    const [whole = '', fraction = ''] = text.split(point).map((part) => part.replace(/\D/g, ''))
+    return { value: sign * Number(`${whole}.${fraction}`), unit: 10 ** -fraction.length }
+  })
+}
+
+const isBlank = (cell: unknown): boolean => cell === null || (typeof cell === 'string' && cell.trim() === '')
+const isLabel = (cell: unknown): boolean => typeof cell === 'string' && cell.length <= 80 && label.test(cell)
+
+/** A row above the records has no sums yet, so only a bare label makes it a candidate. */
+export function isTopLabel(cells: Cells): boolean {
+  const isBare = (text: string) => /^\W*(?:grand\W*)?$/i.test(text.replace(label, ''))
+  return cells.some(([, cell]) => isLabel(cell) && isBare(cell as string))
+}
+
+/** A key may be a label, but its number is no amount: the ID 3 does not sum up the IDs 1 and 2. */
+export function cellsOf(fields: Cells, keys: readonly (number | string)[]): Cells {
+  return fields.map(([column, cell]) => [
+    column,
+    keys.includes(column) && readingsOf(cell).length > 0 ? true : cell,
+  ])
+}
+
+export class Totals {
+  private readonly columns = new Map<number | string, Sums>()
+  private records = 0
+
+  /** Returns true for a row of totals, and otherwise adds the row to the sums. */
+  check(cells: Cells): boolean {
+    if (this.sumsUp(cells)) {
+      for (const { group } of this.columns.values()) group.fill(0)
+      return true
+    }
+    this.records++
+    for (const [column, cell] of cells)
+      for (const [at, { value }] of readingsOf(cell).entries()) {
+        const sums = this.columns.get(column) ?? { all: [0, 0], group: [0, 0] }
+        this.columns.set(column, sums)
+        sums.all[at] = (sums.all[at] as number) + value
+        sums.group[at] = (sums.group[at] as number) + value
+      }
+    return false
+  }
+
+  /** Whether the row has a sum after a label, or starts with an empty cell and holds nothing but sums. */
+  sumsUp(cells: Cells): boolean {
+    const labelAt = cells.findIndex(([, cell]) => isLabel(cell))
+    if (labelAt >= 0) return cells.slice(labelAt + 1).some((each) => this.isSum(each))
+    if (this.records < 2 || !isBlank(cells[0]?.[1])) return false
+    const filled = cells.filter(([, cell]) => !isBlank(cell))
+    return filled.length > 0 && filled.every((each) => this.isSum(each))
+  }
+
+  /** The cells may have been rounded after they were added up. */
+  private isSum([column, cell]: Cells[number]): boolean {
+    const sums = this.columns.get(column)
+    if (sums === undefined) return false
+    return readingsOf(cell).some(({ value, unit }, at) => {
+      const size = Math.abs(value)
+      const tolerance = Math.max(1e-9 * size, Math.min(1e-3 * size, (unit * (this.records + 1)) / 2))
+      return (
+        size > 0 && [sums.all, sums.group].some((sum) => Math.abs((sum[at] as number) - value) <= tolerance)
+      )
+    })
+  }
+}

@@ -1,0 +1,46 @@
+// A row of totals is recognized by its label and its sum together.
+
+import { expect, test } from 'vitest'
+import { read } from './helpers.js'
+
+const numbered = { numbersRows: true }
+const faultsOf = (found: unknown[]) =>
+  found.filter((each) => typeof each === 'string').map((text) => text.split(':')[0])
+
+test.each([
+  ['at the end', 'id,item,price\n1,lamp,40\n2,desk,110\nTotal,,150\n', [4]],
+  ['with its label in a later column', 'id,item,price\n1,lamp,40\n2,desk,110\n3,Grand total:,150\n', [4]],
+  [
+    'with a decimal comma and a currency',
+    'item;price\nlamp;1.040,50 €\ndesk;9,75 €\nSumme;1.050,25 €\n',
+    [4],
+  ],
+  ['with rounded amounts', 'item,price\na,"$1,000.33"\nb,$0.33\nc,($0.33)\nTOTAL,"$1,000.34"\n', [5]],
+  ['after each group', 'item,n\na,1\nb,2\nNorth total,3\nc,4\nd,5\nSouth total,9\nTotal,12\n', [4, 7, 8]],
+  ['without a label', 'item,n,price\na,1,5\nb,2,6\n,3,11\n', [4]],
+  ['above the records', 'item,n\nTotal,30\na,10\nb,20\n', [2]],
+  ['in JSON', '{"item":"a","n":1.5}\n{"item":"b","n":2}\n{"item":"Total","n":3.5}\n', [3]],
+])('a row of totals %s is refused, skipped or kept', async (_, text, lines) => {
+  const found = await read(text, numbered)
+  expect(faultsOf(found)).toEqual(lines.map((line) => `line ${line}`))
+  expect(await read(text, { ...numbered, totals: 'skip' })).toEqual(
+    found.filter((each) => typeof each !== 'string'),
+  )
+  const kept = await read(text, { ...numbered, totals: 'keep' })
+  expect([kept.length, faultsOf(kept)]).toEqual([found.length, []])
+})
+
+test.each([
+  ['a company called Total', 'id,name,staff\n1,Shell,90\n2,BP,70\n3,Total,100\n'],
+  ['such a company in the first row', 'id,name,staff\n1,Total,100\n2,BP,70\n3,Shell,90\n'],
+  ['a sum without a label', 'name,n\na,1\nb,2\nc,3\n'],
+  ['a label among zeros', 'name,n\na,0\nb,0\nall,0\n'],
+])('%s is a record', async (_, text) => {
+  const found = await read(text, numbered)
+  expect([found.length, faultsOf(found)]).toEqual([3, []])
+})
+
+test('a key is never taken for a sum', async () => {
+  expect(faultsOf(await read('name,id\nShell,1\nBP,2\nTotal,3\n', { key: 'id' }))).toEqual([])
+  expect(faultsOf(await read('id,n\n1,5\n2,6\nTotal,11\n', { key: 'id' }))).toEqual(['line 4'])
+})
