@@ -57,7 +57,7 @@ export class TagRecords {
         'option-invalid',
         'deleteByTag with a custom serializer needs a store that never evicts',
       ),
-      "use BentoCache's default serializer, or pass bentocacheDriver a bucket that is not memory-only and has no memory budget",
+      "use BentoCache's default serializer, or pass bentocacheDriver a bucket that is not memory-only",
     )
     // With a first layer, BentoCache swallows the error.
     warnOnce('bentocacheDriver', error, 'could not delete by tag', 'tags')

@@ -4,6 +4,7 @@ import type { RingspunError } from '../base/errors.js'
 import { limits } from '../base/limits.js'
 import type { Millis } from '../base/units.js'
 import type { Bucket } from '../client/api/api.js'
+import type { ClusterBucket } from '../client/bucket/bucket.js'
 import { type AdapterBucket, isTooLarge, warnOnce } from './adapter-bucket.js'
 import { lifetime } from './checked-bucket.js'
 import { type GivenTtl, type Library, type LimitedStore, outcomesOf, type StoreEntry } from './store.js'
@@ -73,20 +74,26 @@ export class BucketStore<T> implements LimitedStore<T> {
     { key, value, ttl }: StoreEntry<T>,
     isLatest: (key: string) => boolean,
   ): Promise<boolean> {
-    const { role } = this.library
     const put = async () => bucket.put(key, value, lifetime(ttl))
     return put().then(
       () => true,
       async (error: Partial<RingspunError>) => {
-        const isMemoryOnly = bucket.properties.durability === 'memory'
-        const isCached = role !== 'storage' && (isMemoryOnly || (role === 'cache' && isTooLarge(error)))
-        if (!isCached || error.outcome !== 'refused') throw error
+        if (!this.dropsOldValue(bucket, error)) throw error
         const [removal] = await Promise.allSettled(isLatest(key) ? [bucket.delete(key)] : [])
         if (!isTooLarge(error) || removal?.status === 'rejected') throw error
         this.warn(error)
         return false
       },
     )
+  }
+
+  private dropsOldValue(bucket: Bucket<T>, error: Partial<RingspunError>): boolean {
+    const { role } = this.library
+    if (role === 'storage' || error.outcome !== 'refused') return false
+    if (bucket.properties.durability === 'memory') return true
+    // An application's wrapper gives no access to the cluster.
+    const isDiskless = Boolean((bucket as Partial<ClusterBucket<T>>).types?.core.current.diskless)
+    return isTooLarge(error) && (role === 'cache' || isDiskless)
   }
 
   private warn(error: unknown): void {
@@ -100,8 +107,7 @@ export class BucketStore<T> implements LimitedStore<T> {
   }
 
   async mayEvict(): Promise<boolean> {
-    const { durability, memory } = await this.bucket.read([], (opened) => opened.properties)
-    return durability === 'memory' || Boolean(memory)
+    return this.bucket.read([], (opened) => opened.properties.durability === 'memory')
   }
 
   delete(key: string): Promise<boolean> {

@@ -53,7 +53,7 @@ export interface Library {
   readonly clearsByPrefix?: boolean
   /**
    * What the library uses a bucket for. Storage keeps the old value if a write is refused, and a cache drops
-   * it if the new one is too large. By default, a memory-only bucket is a cache, and any other is storage.
+   * it if the new one is too large. By default, only a bucket that is not on disk is a cache.
    */
   readonly role?: 'storage' | 'cache'
 }

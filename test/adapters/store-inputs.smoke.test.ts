@@ -148,3 +148,12 @@ test('the other adapters turn odd keys into distinct keys that a bucket accepts'
   expect(new Set(keys).size).toBe(4)
   expect(await sources.bucket().getMany(keys)).toHaveLength(4)
 })
+
+test('without a directory, a value that is too large for a default bucket removes the old one', async () => {
+  const bucket = cluster.bucket('exact', { exact: true })
+  const [store, storage] = [keyvStore(bucket), unstorageDriver(bucket)]
+  await Promise.all([store.set('cached', 'old'), storage.setItem('stored', 'old')])
+  expect(await store.set('cached', tooLarge)).toBe(false)
+  await expectRefused(() => storage.setItem('stored', tooLarge), 'value-too-large')
+  expect(await store.getMany(['cached', 'stored'])).toEqual([undefined, 'old'])
+})
