@@ -35,7 +35,7 @@ async function freePort() {
 
 /** Keyv 6 decides from a store's methods how it clears a namespace. */
 async function keyvNamespaces() {
-  const cluster = await Cluster.open({ conflicts: 'last-write-wins' })
+  const cluster = await Cluster.open()
   const stores = [cluster.cache('keyv'), cluster.bucket('keyv')]
   const results = []
   for (const source of [...stores, ...stores.map(async (store) => store)]) {
@@ -62,7 +62,7 @@ async function staysApart(store) {
 }
 
 async function fastifySessions() {
-  const cluster = await Cluster.open({ conflicts: 'last-write-wins' })
+  const cluster = await Cluster.open()
   const app = fastify()
   await app.register(fastifyCookie)
   const store = sessionStore(cluster.bucket('sessions'))
