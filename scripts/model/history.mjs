@@ -44,6 +44,8 @@ const fixedIn = {
   lowerAfterLoss: '0.8.0',
   // After a lower n and a change to siblings, surplus copies brought back replaced values.
   siblingsAfterLowerN: '0.9.0',
+  // An update or a transaction made an expiring key permanent.
+  keptExpiry: '0.10.0',
 }
 
 /** Describes the build in a folder. */

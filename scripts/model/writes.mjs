@@ -42,6 +42,12 @@ export function clearKeys(run, model, bucket, options = {}) {
   return removeAll(run, model, keys, () => bucket.clear(options))
 }
 
+/** In a bucket without `ttl`, an update or a transaction keeps the key's expiry. */
+function inheritExpiry(run, model, key, row) {
+  if (row === undefined || run.plan.faults.includes('keptExpiry')) return
+  row.expires ||= candidates(model, key)[0]?.expires === true
+}
+
 export const writes = {
   async put(run, model, bucket) {
     for (const [key, row] of run.newRows(model, 1)) {
@@ -74,6 +80,7 @@ export const writes = {
         checkValue(model, key, value)
         return fullValue(row)
       }
+      inheritExpiry(run, model, key, row)
       await run.write(model, [[key, row]], () => bucket.update(key, change))
     }
   },
@@ -126,6 +133,7 @@ export const writes = {
         return row === undefined ? remove() : fullValue(row)
       })
     const keys = rows.map(([key]) => [bucket, key])
+    for (const [key, row] of rows) inheritExpiry(run, model, key, row)
     await run.write(model, rows, () => run.cluster.update(keys, change))
   },
 

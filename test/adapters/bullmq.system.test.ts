@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { type Job, UnrecoverableError, type Worker, withBackend } from 'bullmq'
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { bullmq } from '../../dist/adapters/bullmq.js'
+import { openStore } from '../../dist/adapters/bullmq-queue/open-bucket.js'
 import type { Cluster } from '../../dist/index.js'
 import { expectRefused, openShared } from '../client/helpers.js'
 import { until } from '../runtime/threads/cluster-helpers.js'
@@ -323,4 +324,13 @@ test('a bulk that starts over several turns keeps its order, and later calls wai
   await new Promise(setImmediate)
   const [, jobs] = await Promise.all([added, queue.getJobs('waiting', 0, -1, true)])
   expect(jobs.map(({ id }) => id)).toEqual(ids)
+})
+
+test('a record that replaces a removed one does not inherit the expiry of its tombstone', async () => {
+  const store = await openStore(cluster, 'replaced-records')
+  await store.change('record', () => ({ version: 1 }))
+  await store.remove('record')
+  expect((await store.bucket.get('record')).expiresAt).toBeGreaterThan(0)
+  await store.change('record', () => ({ version: 2 }))
+  expect(await store.bucket.get('record')).toMatchObject({ value: { version: 2 }, expiresAt: 0 })
 })
