@@ -35,7 +35,7 @@ export function readMemory(
   return { object, travelEnd: turn.transitDeadline, isAgreed: holders >= w, isSyncedOnAll }
 }
 
-/** Merges the copies of all primaries, and counts those that equal the result. Undefined if one is corrupt. */
+/** Merges the primaries' copies, and counts those that equal the result. Undefined if one is corrupt. */
 export function latestAmong(
   copies: readonly (Uint8Array | undefined)[],
   hash: number,

@@ -25,7 +25,7 @@ export interface NodeView {
   readonly state: NodeState
   /** The node's start count, beginning at 1. When it changes, all requests pending on the node are lost. */
   readonly generation: number
-  /** Added by each thread: a number that is greater the more recently the node was unhealthy, if it ever was. */
+  /** Added by each thread: greater the more recently the node was unhealthy, if it ever was. */
   readonly lastFault?: number
 }
 
