@@ -81,8 +81,9 @@ it.each(Object.entries(sharing))(
 it('a converted bucket keeps its values, expiries, deletions, data types and indexes', async () => {
   const dir = temporary()
   const cluster = await openSmall({ dir })
-  for (const age of [1, 2]) await cluster.bucket('users').put('twin', { age }, patient)
-  await expectRefused(() => cluster.admin.makeExact('users'), 'option-invalid')
+  for (const age of [1, 2])
+    await cluster.bucket('users', { conflicts: 'siblings' }).put('twin', { age }, patient)
+  await expectRefused(() => cluster.admin.makeExact('users'), 'too-many-siblings')
   const users = cluster.bucket('users', { ...indexed, r: 1, w: 2, dw: 0 })
   const expiresAt = Date.now() + 3_600_000
   for (const key of ['ann', 'bob']) await users.put(key, { age: 30 }, { ...patient, expiresAt })
