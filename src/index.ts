@@ -57,6 +57,7 @@ export type {
   ByteStream,
   Faults,
   JoinOptions,
+  MakeExactOptions,
   PlanOptions,
 } from './client/api/operator.js'
 export type {

@@ -16,12 +16,17 @@ import type { GatewayTurn } from './actor.js'
 
 type Listing = Scan | CountRequest | Range | TryRange
 
-/** Applies the quorums of a managed bucket (owner/catalog/managed-quorums.ts). */
+/** Applies the quorums of an exact bucket to one of its exact requests. */
 export function withQuorums(envelope: Envelope<Get | Put>, { n, r, w }: BucketQuorums): Envelope<Get | Put> {
   const { message } = envelope
   if (message.n === n && message.w === w) return envelope
   const rest = message.type === 'put' ? { dw: w, pw: w } : { pr: Math.min(message.pr, r) }
   return withMessage(envelope, { ...message, n, r, w, ...rest })
+}
+
+export function asOrdinaryGet(envelope: Envelope<Get>): Envelope<Get> {
+  const { w: _w, ...ordinary } = envelope.message
+  return withMessage(envelope, ordinary)
 }
 
 export function currentListing<M extends Listing>(envelope: Envelope<M>, turn: GatewayTurn): Envelope<M> {

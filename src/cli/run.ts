@@ -30,6 +30,7 @@ Read and write data:
   get          print the value of a key, with its expiry and siblings
   export       write a bucket as JSON Lines
   import       fill a bucket from JSON, CSV or a Redis server
+  make-exact   convert a bucket or a Redis database to an exact one
 
 Back up and recover:
   backup       write a live backup, or check a backup file
@@ -88,6 +89,7 @@ const commands: Readonly<Record<string, () => Promise<Command>>> = {
   restore: async () => (await import('./recovery/restore.js')).restore,
   export: async () => (await import('./data/export.js')).exportCommand,
   import: async () => (await import('./data/import.js')).importCommand,
+  'make-exact': async () => (await import('./admin/make-exact.js')).makeExact,
   verify: async () => (await import('./admin/compare.js')).verify,
   check: async () => (await import('./recovery/salvage.js')).check,
   salvage: async () => (await import('./recovery/salvage.js')).salvage,
@@ -139,6 +141,7 @@ const exitCodes: Partial<Record<ErrorCode, number>> = {
   'quorum-invalid': 64,
   'backup-invalid': 1,
   'import-invalid': 1,
+  'too-many-siblings': 1,
   'data-dir-locked': 75,
   'data-dir-format': 78,
   'data-dir-layout': 78,

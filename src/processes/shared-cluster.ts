@@ -103,10 +103,8 @@ export class SharedCluster extends AttachedCluster {
     // A bucket with a home is on disk in any case.
     if (own.home === 'all' && durability === 'memory') return
     const previous = `durability: '${durability}'${missing.dw === undefined ? '' : ', dw: 0'}`
-    const undo =
-      own.exact === true && own.home !== 'all'
-        ? 'export the exact bucket, drop it and import it again'
-        : `call cluster.setBucket('${name}', { ${previous} })`
+    const mode = own.exact === true && durability === 'memory' ? 'exact: false, ' : ''
+    const undo = `call cluster.setBucket('${name}', { ${mode}${previous} })`
     this.attachment.settings.log(
       'warn',
       `bucket ${name} gets durability 'disk' as its own, stored setting, because this process has durability '${this.passed?.durability ?? 'disk'}' and the holder process has '${durability}'. To undo this, ${undo}. To avoid it, pass the same options in all programs`,

@@ -1,9 +1,39 @@
 // Tests the operator commands against a running cluster, with table output and with --json.
 
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { Cluster } from '../../dist/index.js'
 import { Connection, expectRefused, ringspun, serve, temporary } from './helpers.js'
 
 describe('the operator commands', () => {
+  test('make-exact converts the buckets and databases of a server, and refuses siblings', async () => {
+    const serving = await serve('--dir', temporary(), '--nodes', '3', '--partitions', '8', '--memory', '32')
+    const connection = await Connection.open(serving.port)
+    const ask = (...args: string[]) => ringspun('make-exact', ...args, '--port', String(serving.port))
+    await connection.say('RS.BUCKET', 'carts', 'CONFLICTS', 'siblings', 'W', '3')
+    for (const item of ['milk', 'tea']) await connection.say('RS.PUT', 'carts', 'ann', item)
+    await connection.say('RS.BUCKET', '@1', 'EXACT', 'no', 'DW', '0')
+    await connection.say('SELECT', '1')
+    await connection.say('INCRBY', 'visits', '5')
+    expectRefused(ask('carts'), 1, /"ann" has unmerged siblings.*--keep-latest/s)
+    expectRefused(ask('crats'), 64, /has no bucket crats/)
+    expect(ask('carts', '--keep-latest')).toMatchObject({ status: 0, stdout: 'bucket carts is exact\n' })
+    expect(String(await connection.say('RS.GET', 'carts', 'ann'))).not.toContain('milk')
+    expect(JSON.parse(ask('@1', '--json').stdout)).toEqual({ bucket: '@1', exact: true })
+    expect(String(await connection.say('RS.BUCKET', '@1', 'N', '1'))).toContain('exact')
+    expect(String(await connection.say('INCR', 'visits'))).toContain('6')
+  })
+
+  test('make-exact converts a bucket of a closed directory', async () => {
+    const options = { dir: temporary(), nodes: 3, threads: 0, partitions: 8, log: () => {} }
+    const before = await Cluster.open(options)
+    await before.bucket('carts', { conflicts: 'siblings' }).put('ann', 'milk')
+    await before.close()
+    expect(ringspun('make-exact', 'carts', '--dir', options.dir)).toMatchObject({ status: 0 })
+    const after = await Cluster.open(options)
+    onTestFinished(() => after.close())
+    expect((await after.bucket('carts', { exact: true }).get('ann')).value).toBe('milk')
+  })
+
   test('ring, nodes, hints, repair and verify print tables and JSON', async () => {
     const serving = await serve('--dir', temporary(), '--nodes', '4', '--partitions', '16', '--memory', '32')
     const connection = await Connection.open(serving.port)

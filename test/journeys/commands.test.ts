@@ -12,6 +12,7 @@ const onAnyDirectory = [
   ['export users', /"key":"ann".+Oslo/, /^1 key exported /],
   ['import carts carts.jsonl', /1 key/],
   ['backup shop.rsb', /2 keys/],
+  ['make-exact users', /users is exact/],
 ]
 const onOpenDirectory = [
   ['status', /\bup\b/],

@@ -54,10 +54,12 @@ function isOwnWord({ term }: VnodeState, word: DeciderWord): boolean {
   return word === term.word
 }
 
-/** The quorums of a managed bucket may have changed since the gateway read the replicas. */
+/** The quorums or the mode of an exact bucket may have changed since the gateway read the replicas. */
 function hasCurrentQuorums({ key, exact, n, w }: Put, turn: VnodeTurn): boolean {
-  const current = exact ? turn.deciders.quorumsOf(key) : undefined
-  return current === undefined || (current.n === n && current.w === w)
+  if (!exact) return true
+  const current = turn.deciders.quorumsOf(key)
+  if (current === undefined) return turn.deciders.changed.of(key)?.wasExact !== true
+  return current.n === n && current.w === w
 }
 
 /** Whether the gateway read the replicas after this node took the word. */

@@ -19,6 +19,7 @@ import {
   propertiesIn,
   rulesOf,
 } from '../../import-export/import-lines.js'
+import { makeExistingExact } from '../../owner/catalog/databases.js'
 import { aloneFolderOf, checkOwner } from '../../processes/holder-folder.js'
 import { openShared } from '../../processes/open.js'
 import { connectToOperator } from '../../processes/reach-holder.js'
@@ -65,6 +66,8 @@ export interface DataConnection {
   ): Promise<{ readonly rules: BucketRules; readonly notes: readonly string[] }>
   /** Does nothing if the bucket is exact already, and fails if it is an ordinary one. */
   createExact(bucket: string): Promise<unknown>
+  /** Converts an existing bucket, as `admin.makeExact` does. */
+  makeExact(bucket: string, keepLatest: boolean): Promise<unknown>
   /** `lines` are in the format of `ringspun export`. */
   importLines(bucket: string, lines: readonly Buffer[]): Promise<ImportReport>
   /** Sends an operator command, and resolves with its JSON report. */
@@ -145,6 +148,7 @@ async function openServer(server: Server): Promise<DataConnection> {
       }
     },
     createExact: (bucket) => send(['RS.BUCKET', bucket, 'EXACT', 'yes']),
+    makeExact: (bucket, keepLatest) => send(['RS.MAKEEXACT', bucket, ...(keepLatest ? ['KEEPLATEST'] : [])]),
     async importLines(bucket, lines) {
       const bytes = Buffer.concat(lines.flatMap((line, at) => (at === 0 ? line : [lineFeed, line])))
       const parts = Array.from({ length: Math.ceil(bytes.length / partBytesMax) }, (_, at) =>
@@ -233,6 +237,7 @@ async function attachToDirectory(
       return { rules, notes: [checkClosedBucket(cluster, bucket, rules)] }
     },
     createExact: async (bucket) => cluster.storedBucket(bucket, { exact: true }),
+    makeExact: (bucket, keepLatest) => makeExistingExact(cluster, bucket, keepLatest),
     async importLines(bucket, lines) {
       // The mode is given to this bucket alone, because an application that starts now shares the holder.
       if (conflicts !== undefined && isNewBucket(cluster, bucket, conflicts))

@@ -125,9 +125,9 @@ export interface BucketProperties {
   /**
    * Makes the requests for each key linearizable, even while nodes crash, stall or join. Use it for locks,
    * stock and bookings. An exact bucket keeps the last write, and waits for the disks of w replicas. In a
-   * cluster without `dir`, it is kept in memory but never evicted. Listings are
-   * not linearizable. An existing bucket needs `admin.makeExact`. Afterwards, `exact`, `n`, `w`, `dw`,
-   * `conflicts` and `durability` are fixed.
+   * cluster without `dir`, it is kept in memory but never evicted. Listings are not linearizable. An
+   * existing bucket needs `admin.makeExact`. Passing `false` turns an exact bucket into a last-write-wins
+   * one, unless it has a home, holds queues or has taken part in a transaction.
    * @defaultValue true, unless the bucket or its cluster names `conflicts`, or the bucket has `merge`
    */
   readonly exact?: boolean

@@ -45,6 +45,16 @@ export interface JoinOptions {
   readonly zone?: string
 }
 
+/** The options of `admin.makeExact`. */
+export interface MakeExactOptions {
+  /**
+   * Keeps only the latest write of each key that has siblings. If that write is a delete or has expired, the
+   * key is absent afterwards.
+   * @defaultValue false
+   */
+  readonly keepLatest?: boolean | undefined
+}
+
 /** A membership change. Nodes are numbered from 1. */
 export interface PlanOptions {
   /** The number of nodes to add, or the options for each new node. */
@@ -118,13 +128,15 @@ export interface Admin {
    */
   backup(target: string | ByteStream): Promise<BackupReport>
   /**
-   * Converts a last-write-wins bucket to an exact one. It sets `dw` to `w`, and raises `r` if necessary. The
-   * call copies every key to all its replicas, so all nodes must be up. Reads continue, but writes to the
-   * bucket fail with `unavailable` meanwhile. An exact bucket stays as it is, and a missing one is created,
-   * so the call can run at every start.
+   * Converts a bucket, or a Redis database (`default`, or `@1` to `@15`), to an exact one. It sets `dw` to
+   * `w`, raises `r` if necessary, and moves a memory-only bucket to disk if the cluster has a `dir`. If a key
+   * has siblings that differ, the call fails with `too-many-siblings` and changes nothing, unless you pass
+   * `keepLatest`. It copies every key to all its replicas, so all nodes must be up. Reads continue, but
+   * writes to the bucket fail with `unavailable` meanwhile. An exact bucket stays as it is, and a missing one
+   * is created, so the call can run at every start. A bucket with a home cannot be converted.
    * @example await cluster.admin.makeExact('accounts')
    */
-  makeExact(bucket: string): Promise<void>
+  makeExact(bucket: string, options?: MakeExactOptions): Promise<void>
   /**
    * Removes a bucket with its keys, properties and indexes in one atomic step. Returns false if it did not
    * exist. Writes through existing `Bucket` objects fail with `bucket-dropped` until the name is opened

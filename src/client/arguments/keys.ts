@@ -45,6 +45,11 @@ export function isDatabaseBucket(name: string): boolean {
   return databaseName.test(name)
 }
 
+/** Checks the name of an application's bucket or of a Redis database. */
+export function checkBucketOrDatabase(name: unknown): asserts name is string {
+  if (typeof name !== 'string' || !isDatabaseBucket(name)) checkBucketName(name)
+}
+
 const cacheName = /^[A-Za-z0-9_.:-]{1,48}$/
 const cacheBucketName = /^@cache:[A-Za-z0-9_.:-]{1,48}$/
 

@@ -65,7 +65,10 @@ function checkExact(properties: BucketProperties): BucketProperties {
   else if (dw !== w) needed = `dw = w (${w})`
   else if (r + w <= n) needed = `r + w > n (${n})`
   if (needed === undefined) return { ...properties, exact: true }
-  throw new RingspunError('option-invalid', `an exact bucket needs ${needed}`, { option: 'exact' })
+  throw withRemedy(
+    new RingspunError('option-invalid', `an exact bucket needs ${needed}`, { option: 'exact' }),
+    "omit that option, or give up exactness with exact: false or conflicts: 'siblings'",
+  )
 }
 
 function isHomed(home: unknown): boolean {

@@ -6,12 +6,13 @@ import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { within } from '../../runtime/threads/within.js'
-import type { AttachedAdmin, BackupReport, ByteStream } from '../api/operator.js'
+import type { AttachedAdmin, BackupReport, ByteStream, MakeExactOptions } from '../api/operator.js'
 import type { Comparison, HintReport } from '../api/reports.js'
 import { checkBucketName } from '../arguments/keys.js'
 import { checkInteger } from '../arguments/option-checks.js'
 import type { ClusterCore } from '../cluster/core.js'
 import type { BackupSource } from '../operator/backup-thread.js'
+import { checkConversion } from '../operator/bucket-changes.js'
 import { type CompareOptions, compareReplicas } from '../operator/compare.js'
 import { writeBackup } from '../operator/write-backup.js'
 import { paceMethods } from '../requests/pace.js'
@@ -26,6 +27,8 @@ export interface AdminPorts {
   readonly core: ClusterCore
   readonly attachment: () => Attachment
   readonly backupSource: () => BackupSource
+  /** Makes a bucket exact if it is new, so that it gets the defaults of this program. Never rejects. */
+  readonly createExact: (bucket: string) => Promise<unknown> | undefined
 }
 
 export class ForwardingAdmin implements AttachedAdmin {
@@ -59,9 +62,10 @@ export class ForwardingAdmin implements AttachedAdmin {
     return compareReplicas(this.ports.core, replicaCount, 'repair', options, finishCopies)
   }
 
-  async makeExact(bucket: string): Promise<void> {
-    checkBucketName(bucket)
-    return this.forward({ method: 'makeExact', bucket }, longMsMax)
+  async makeExact(bucket: string, options: MakeExactOptions = {}): Promise<void> {
+    const keepLatest = checkConversion(bucket, options)
+    await this.ports.createExact(bucket)
+    return this.forward({ method: 'makeExact', bucket, keepLatest }, longMsMax)
   }
 
   async dropBucket(bucket: string): Promise<boolean> {

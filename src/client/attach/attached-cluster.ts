@@ -42,7 +42,19 @@ export class AttachedCluster extends ClusterBase implements AnyCluster {
     this.warnings = new UsageWarnings(() => this.catalog, this.defaults.conflicts === undefined)
     const { current, activity } = attachment.client.core
     this.core = { current, activity, atClose: (end) => this.atClose(end) }
-    this.admin = new ForwardingAdmin({ core: this.core, attachment: () => this.attachment, backupSource })
+    this.admin = new ForwardingAdmin({
+      core: this.core,
+      attachment: () => this.attachment,
+      backupSource,
+      createExact: (name) => this.createExact(name),
+    })
+  }
+
+  private createExact(name: string): Promise<unknown> | undefined {
+    const { catalog } = this
+    if (!catalog.isUnwritten(name) || !catalog.drafts.appliesTo(name)) return undefined
+    // The owning thread converts a bucket that refuses this change.
+    return this.changeBucket(name, { exact: true }).catch(() => {})
   }
 
   protected atClose(end: () => void): () => void {

@@ -4,11 +4,14 @@
 // Invariant: no write leaves this thread while properties that it may depend on are not on disk. If they
 // cannot be stored, the waiting writes are refused, and the next write tries to store them again.
 
+import { withQuorums } from '../../actors/current-quorums.js'
 import { RingspunError } from '../../base/errors.js'
 import { bucketOf } from '../../base/internal-key.js'
 import { attempt } from '../../base/system/attempt.js'
 import type { RequestId } from '../../base/units.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
+import type { Get } from '../../core/protocol/read.js'
+import { isExact, type Put } from '../../core/protocol/write.js'
 import { isCacheBucket } from '../arguments/keys.js'
 import type { Buckets } from '../catalog/buckets.js'
 import { conformed } from '../catalog/conform.js'
@@ -16,6 +19,7 @@ import { definedOf, type Given } from '../catalog/given-properties.js'
 import { isManaged, isPlainCache } from '../catalog/internal-buckets.js'
 import { keepQuorums, type StoredQuorums } from '../catalog/stored-quorums.js'
 import { refusedPut } from '../catalog/write-gate.js'
+import { bucketOfRequest } from '../home/catching-up.js'
 import type { UnstoredProperties } from '../requests/deferred-requests.js'
 import type { BucketStored, Failure } from './handle.js'
 
@@ -69,6 +73,8 @@ export interface UnstoredPorts {
 export class UnstoredBuckets implements UnstoredProperties {
   readonly storedQuorums: StoredQuorums = new Map()
   private readonly unstored = new Map<string, Unstored>()
+  /** The exact buckets whose requests may have been built with quorums that were never stored. */
+  private readonly reverted = new Set<string>()
 
   constructor(private readonly ports: UnstoredPorts) {}
 
@@ -101,8 +107,8 @@ export class UnstoredBuckets implements UnstoredProperties {
     this.ports.buckets.follow(name, properties, isWhole, draft)
     const kept = this.storedQuorums.get(name)
     if (kept !== undefined) {
-      const { n = kept.n, r = kept.r } = properties
-      this.storedQuorums.set(name, { ...kept, n, r: Math.min(r, n) })
+      const { n = kept.n, r = kept.r, w = kept.w } = properties
+      this.storedQuorums.set(name, { ...kept, n, r: Math.min(r, n), ...(kept.w && w && { w }) })
     }
     for (const change of this.unstored.get(name)?.changes.slice(isWhole ? 0 : 1) ?? [])
       this.reapply(name, change)
@@ -128,6 +134,8 @@ export class UnstoredBuckets implements UnstoredProperties {
 
   /** Returns true if the request has to wait. It is then sent or refused later. */
   intercept(envelope: Envelope): boolean {
+    if (this.reverted.size > 0 && !this.holdsWrites(bucketOfRequest(envelope.message) ?? ''))
+      return this.correctQuorums(envelope)
     if (this.unstored.size === 0) return false
     const { message } = envelope
     if (message.type !== 'put' && message.type !== 'get') return false
@@ -138,6 +146,16 @@ export class UnstoredBuckets implements UnstoredProperties {
     if (message.type === 'get' && bucket.waiting.length === 0 && !bucket.changes[0]?.proposal) return false
     bucket.waiting.push(envelope.request)
     this.storeNext(name, bucket)
+    return true
+  }
+
+  /** Returns true if it has sent the request, with its bucket's present quorums instead of its own. */
+  private correctQuorums(envelope: Envelope): boolean {
+    const { message } = envelope
+    if ((message.type !== 'put' && message.type !== 'get') || !isExact(message)) return false
+    const name = bucketOf(message.key)
+    if (!this.reverted.has(name)) return false
+    this.ports.send(withQuorums(envelope as Envelope<Get | Put>, this.ports.buckets.inspect(name)))
     return true
   }
 
@@ -285,6 +303,7 @@ export class UnstoredBuckets implements UnstoredProperties {
   /** Returns to the stored properties, with the `kept` changes on top. */
   private revert(name: string, bucket: Unstored, { stored }: NotStored, kept: PropertyChange[]): void {
     bucket.changes = kept
+    if (this.storedQuorums.get(name)?.w !== undefined) this.reverted.add(name)
     this.ports.buckets.reset(name, stored)
     for (const change of kept) this.reapply(name, change)
   }

@@ -4,6 +4,7 @@
 import { RingspunError } from '../../base/errors.js'
 import { generationMax } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
+import { interimQuorums, jointRead, type ReadQuorum } from '../../core/quorum/transition.js'
 import {
   corruptFile,
   type DataDirectory,
@@ -11,9 +12,11 @@ import {
   bucketsFile as file,
 } from '../../storage/data-directory.js'
 import type { DiskQueue, DiskSteps } from '../../storage/disk-steps.js'
+import type { BucketProperties } from '../api/api.js'
 import { isReservedName, isStoredName } from '../arguments/keys.js'
 import { type ClusterSettings, checkBucketOptions } from '../arguments/options.js'
 import { isDecidedByHome } from '../home/exact/route.js'
+import { isDecidedLocally } from './exact-changes.js'
 import { type Given, resolveProperties } from './given-properties.js'
 
 /** The key of the `FileSummary`. It is not a valid bucket name. */
@@ -39,6 +42,8 @@ interface StoredCatalog {
   readonly generations: ReadonlyMap<string, number>
   readonly creations: ReadonlyMap<string, number>
   readonly dropped: readonly string[]
+  /** The joint reads of the buckets whose quorums are changing. */
+  readonly jointReads: ReadonlyMap<string, ReadQuorum>
 }
 
 /** The reason for a write. `isRoutine` means that the application may repeat it at every start. */
@@ -56,6 +61,11 @@ interface FileSummary {
   readonly dropped?: readonly string[]
   /** The creation number of each name that was ever dropped. Version 0.1.0 ignores and removes this field. */
   readonly creations?: Readonly<Record<string, number>>
+  /**
+   * The new quorums of the exact buckets that are still being copied. Releases before 0.10.0 would skip that
+   * copy, so the buckets' own entries hold interim quorums. Those releases ignore and remove this field.
+   */
+  readonly targets?: Readonly<Record<string, Given>>
 }
 
 interface StoredBucket extends Given {
@@ -79,6 +89,7 @@ export class CatalogReader {
     const given = new Map<string, Given>()
     const generations = new Map<string, number>()
     const dropped: string[] = []
+    const jointReads = new Map<string, ReadQuorum>()
     for (const [name, { generation, ...properties }] of Object.entries(stored)) {
       if (generation !== undefined) {
         if (!Number.isInteger(generation) || generation < 1 || generation > generationMax)
@@ -88,12 +99,18 @@ export class CatalogReader {
       if (Array.isArray(summary.dropped) && summary.dropped.includes(name)) dropped.push(name)
       else given.set(name, this.checkStored(name, properties))
     }
+    for (const [name, target] of Object.entries(summary.targets ?? {})) {
+      const interim = given.get(name)
+      if (interim === undefined) throw corruptFile(directory.path, file, `: bucket ${name}`)
+      jointReads.set(name, resolveProperties(settings, name, interim))
+      given.set(name, this.checkStored(name, { ...interim, ...target }))
+    }
     this.loadIndexes(given, dropped)
     const creations = Object.entries(summary.creations ?? {}).filter(([, each]) => Number.isInteger(each))
     const { created } = directory
     const hasModes = summary.named === true || (created && settings.defaults.conflicts === 'last-write-wins')
     const coverage = hasModes ? 'modes' : summary.recorded === true || created ? 'names' : 'partial'
-    return { coverage, given, generations, creations: new Map(creations), dropped }
+    return { coverage, given, generations, creations: new Map(creations), dropped, jointReads }
   }
 
   /** The caller did not pass these options, so the errors name the file. */
@@ -182,11 +199,24 @@ export class CatalogFiles extends CatalogReader {
   }
 }
 
-function jsonOf({ coverage, given, generations, creations, dropped }: StoredCatalog): object {
+function jsonOf(catalog: StoredCatalog): object {
+  const { coverage, generations, creations, dropped, jointReads } = catalog
+  const given = new Map(catalog.given)
+  const targets: [string, Given][] = []
+  for (const [name, joint] of jointReads) {
+    const own = given.get(name)
+    if (own === undefined || !isDecidedLocally(own)) continue
+    // An exact bucket stores all its properties.
+    const { n, r, w, dw } = own as BucketProperties
+    const interim = interimQuorums(jointRead(joint, { n, r }))
+    targets.push([name, { n, r, w, dw }])
+    given.set(name, { ...own, ...interim, dw: interim.w })
+  }
   const summary: FileSummary = {
     ...(coverage === 'modes' ? { named: true } : coverage === 'names' && { recorded: true }),
     ...(dropped.length > 0 && { dropped }),
     ...(creations.size > 0 && { creations: Object.fromEntries(creations) }),
+    ...(targets.length > 0 && { targets: Object.fromEntries(targets) }),
   }
   // JSON omits undefined properties.
   const all = [...given.keys(), ...dropped].map((name) => [

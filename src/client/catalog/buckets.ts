@@ -7,6 +7,7 @@
 
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
+import type { ReadQuorum } from '../../core/quorum/transition.js'
 import { DiskQueue, type DiskSteps } from '../../storage/disk-steps.js'
 import type { BucketProperties } from '../api/api.js'
 import {
@@ -22,9 +23,9 @@ import { checkMemories, nodeLimits, totalMemory } from './bucket-memory.js'
 import type { CatalogFiles, CatalogReader, CatalogWrite, Coverage } from './buckets-file.js'
 import { changeWarnings } from './change-warnings.js'
 import { Drafts } from './drafts.js'
+import { checkedChange, keptProperties } from './exact-changes.js'
 import { amendDraft, type Draft } from './first-properties.js'
 import {
-  checkExact,
   checkHome,
   definedOf,
   differs,
@@ -83,6 +84,9 @@ export class Buckets {
   readonly drafts: Drafts
   /** Returns the number of nodes that are not leaving, which limits a new n. */
   memberCount = (): number => this.settings.nodes
+  hasTransactions = (_name: string): boolean => false
+  /** The joint reads of the buckets whose quorums are changing (owner/catalog/quorum-changes.ts). */
+  readonly jointReads = new Map<string, ReadQuorum>()
   /** The number of queued changes of each bucket that has any. */
   private readonly changing = new Map<string, number>()
   /** The explicitly given properties. Defaults are not stored, as the next open may use different ones. */
@@ -122,7 +126,8 @@ export class Buckets {
 
   /** Fills an empty catalog. */
   load(source: CatalogReader): void {
-    const { coverage, given, generations, creations, dropped } = source.load()
+    const { coverage, given, generations, creations, dropped, jointReads } = source.load()
+    for (const [name, joint] of jointReads) this.jointReads.set(name, joint)
     this.coverage = coverage
     for (const [name, creation] of creations) this.creations.set(name, creation)
     for (const name of dropped) this.dropped.add(name)
@@ -377,14 +382,14 @@ export class Buckets {
   /** Every write of the catalog goes through here. */
   *save(write: CatalogWrite = { type: 'properties' }, edit: Edit = {}): DiskSteps {
     if (this.store === undefined) return
-    const { coverage } = this
+    const { coverage, jointReads } = this
     const creations = new Map([...this.creations, ...(edit.creations ?? [])])
     const generations = new Map([...this.generations.stored, ...(edit.generations ?? [])])
     const given = new Map<string, Given>()
     for (const [name, each] of new Map([...this.given, ...(edit.bucket ? [edit.bucket] : [])]))
       if (each !== undefined && this.isListed(name, each, generations)) given.set(name, each)
     const dropped = [...generations.keys()].filter((name) => !given.has(name))
-    yield* this.store.save({ coverage, given, generations, creations, dropped }, write)
+    yield* this.store.save({ coverage, given, generations, creations, dropped, jointReads }, write)
     this.recorded = new Set(given.keys())
   }
 
@@ -413,17 +418,18 @@ export class Buckets {
       return differs(earlier?.asked ?? {}, draft.asked) ? this.planDraft(name, draft) : undefined
     }
     const isInternal = !isDecided && (this.isManaged(name) || isManaged(name, asked))
-    const properties = isInternal ? this.withManaged(name, asked) : asked
+    let properties = isInternal ? this.withManaged(name, asked) : asked
     if (!this.isChange(name, properties)) return undefined
     const isUnused = this.drafts.has(name)
     const known = this.effective.get(name)
     const startsOver = isUnused || (isInternal && known?.exact !== true)
-    if (!isDecided && !startsOver && known !== undefined) checkExact(this.settings, name, known, properties)
+    if (!isDecided && !startsOver && known !== undefined)
+      properties = checkedChange(this, name, known, properties)
     if (!isDecided && !isInternal && (properties.n ?? known?.n) !== known?.n) this.checkReplicas(properties.n)
     this.checkResources(name, properties)
     // An exact bucket uses last-write-wins, whatever the default is.
     const first = properties.exact === true ? {} : this.impliedProperties(name)
-    const before = this.given.get(name)
+    const before = keptProperties(this.settings, this.given.get(name), properties)
     const wanted = definedOf(properties)
     const given = withoutNone({ ...(isUnused ? first : (before ?? first)), ...wanted })
     const effective = resolveProperties(this.settings, name, given)

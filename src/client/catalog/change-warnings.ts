@@ -23,6 +23,8 @@ export function definitionOf(indexes: Indexes, index: string): string | undefine
 
 export function changeWarnings(bucket: string, before: Given, after: BucketProperties): string[] {
   const warnings = indexWarnings(bucket, before.indexes, after.indexes)
+  if (before.exact && !after.exact)
+    warnings.push(`bucket ${bucket} is no longer exact; to convert it back, call cluster.admin.makeExact`)
   const [from, to] = [before.conflicts, after.conflicts]
   if (from !== undefined && from !== to)
     warnings.push(`bucket ${bucket} changes conflicts from '${from}' to '${to}'; ${effects[to]}`)

@@ -25,6 +25,8 @@ const keysAtOnce = 16
 interface CopyOptions {
   /** Called after each partition. The copy stops if it returns false. */
   readonly copied?: () => boolean
+  /** Called with each object that is about to be copied. */
+  readonly found?: (key: Key, object: StoredObject) => void
   readonly timing?: Timing
 }
 
@@ -34,7 +36,7 @@ export async function copyBucket(
   name: string,
   properties: BucketProperties,
   travelMs: Millis,
-  { copied = () => true, timing = threadTiming }: CopyOptions = {},
+  { copied = () => true, found, timing = threadTiming }: CopyOptions = {},
 ): Promise<void> {
   const { n, conflicts } = properties
   const prefix = bucketPrefix(name, core.current.generations.of(name))
@@ -44,7 +46,11 @@ export async function copyBucket(
   const probe = { ...listing, type: 'scan', after: '', limit: 1, begunAt: timing.now() } as const
   await forPartitions(core, (partition) => readPageWithRetries(core, timing, { ...probe, partition }))
   const begunAt = timing.now()
-  const copy = (key: Key) => copyKey(core, key, properties, travelMs, timing)
+  const copy = (key: Key) =>
+    copyKey(core, key, properties, travelMs, timing, (object) => {
+      if (object !== undefined) found?.(key, object)
+      return object
+    })
   await forPartitions(core, async (partition) => {
     for await (const page of pagesWithRetries(core, timing, { ...listing, partition, begunAt })) {
       const keys = Array.from(keysIn(page.keys), (key) => (prefix + key.toString('latin1')) as Key)

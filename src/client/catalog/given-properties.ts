@@ -88,8 +88,8 @@ function isKeptInMemory(settings: ClusterSettings, name: string, given: Given): 
 }
 
 /** Whether the application can change the bucket's n. */
-export function hasTunableQuorums(name: string, { exact, home }: Given): boolean {
-  return !isCacheBucket(name) && (exact !== true || home === 'all')
+export function hasTunableQuorums(name: string, given: Given): boolean {
+  return !isCacheBucket(name) && !(given.exact === true && isManaged(name, given))
 }
 
 /** Returns the properties that a conversion gives the bucket, or throws if it cannot be converted. */
@@ -103,30 +103,9 @@ export function exactVersionOf(
     const reason = `bucket ${name} cannot be converted, because other hosts may be writing to it: copy its keys to a new bucket with { exact: true, home: 'all' }`
     throw new RingspunError('option-invalid', reason, { option: 'home' })
   }
-  return resolveProperties(settings, name, { ...current, exact: true, r: Math.max(r, n - w + 1), dw: w })
-}
-
-/**
- * Refuses changes to `exact` and to the quorums of an exact bucket, which are fixed at first use. A thread
- * that learned of such a change late would bypass the decider. If the home decides, the quorums may change.
- */
-export function checkExact(settings: ClusterSettings, name: string, known: Given, properties: Given): void {
-  const { exact = false } = known
-  const fixed =
-    exact && known.home !== 'all'
-      ? (['exact', 'n', 'w', 'dw', 'conflicts', 'durability'] as const)
-      : (['exact'] as const)
-  for (const option of fixed) {
-    const wanted = properties[option]
-    if (wanted === undefined || wanted === (option === 'exact' ? exact : known[option])) continue
-    // Without a directory, an exact bucket that asks for 'memory' is stored with 'os'.
-    if (wanted === 'memory' && settings.dir === undefined) continue
-    const how = exact ? 'is exact' : 'was used before, and is not exact'
-    const convert =
-      exact || known.home === 'all' ? '' : `, or convert it with cluster.admin.makeExact('${name}')`
-    const reason = `bucket ${name} ${how}: ${option} can no longer be changed. Use another bucket name${convert}`
-    throw new RingspunError('option-invalid', reason, { option })
-  }
+  const durability = current.durability === 'memory' && !settings.diskless ? 'disk' : current.durability
+  const changed = { conflicts: 'last-write-wins', r: Math.max(r, n - w + 1), dw: w, durability } as const
+  return resolveProperties(settings, name, { ...current, ...changed, exact: true })
 }
 
 /** Refuses a home if the cluster has none or if too many buckets would have one to reopen the directory. */

@@ -43,10 +43,7 @@ export class LeftoverOptions {
     if (weaker.length === 0) return
     const list = (of: Given) =>
       weaker.map((option) => `${option}: ${JSON.stringify(of[option]).replaceAll('"', "'")}`).join(', ')
-    const isFixed = current.exact && weaker.some((option) => option !== 'ttl' && option !== 'r')
-    const reset = isFixed
-      ? 'export the exact bucket, drop it and import it again'
-      : `call cluster.setBucket('${name}', { ${list(fresh)} }) once`
+    const reset = `call cluster.setBucket('${name}', { ${list(fresh)} }) once`
     buckets.settings.log(
       'warn',
       `bucket ${name} keeps the stored { ${list(current)} }, but in a new directory this code would get { ${list(fresh)} }. To reset it, ${reset}. To keep it, pass it to cluster.bucket()`,

@@ -1,12 +1,14 @@
 // A thread uses a bucket's new properties before the owning thread has stored them, and thus before their
 // transition has started (quorum-changes.ts). Until then, writes wait, and reads keep the old quorums.
 
-import { currentRead } from '../../actors/current-quorums.js'
+import { currentRead, withQuorums } from '../../actors/current-quorums.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { Get } from '../../core/protocol/read.js'
-import { type ChangedQuorums, needsTransition } from '../../core/quorum/transition.js'
+import { isExact } from '../../core/protocol/write.js'
+import type { ChangedQuorums } from '../../core/quorum/transition.js'
 import type { BucketProperties } from '../api/api.js'
 import { bucketOfRequest } from '../home/catching-up.js'
+import { isDecidedLocally, needsCopy } from './exact-changes.js'
 import { hasTunableQuorums } from './given-properties.js'
 
 /** The old quorums of each bucket that has unstored ones. */
@@ -18,11 +20,19 @@ export function keepQuorums(
   from: BucketProperties,
   to: BucketProperties,
 ): void {
-  if (!stored.has(name) && hasTunableQuorums(name, to) && needsTransition(from, to))
-    stored.set(name, { n: from.n, r: from.r, isJoint: true })
+  if (stored.has(name) || !hasTunableQuorums(name, to)) return
+  // A bucket that has just become exact is new.
+  if (isDecidedLocally(to) && !from.exact) return
+  const { n, r, w } = from
+  if (needsCopy(from, to) || (from.exact && !to.exact))
+    stored.set(name, { n, r, isJoint: true, ...(isDecidedLocally(from) && { w }) })
 }
 
 export function withStoredQuorums(stored: StoredQuorums, request: Envelope): Envelope {
   if (stored.size === 0 || request.message.type === 'put') return request
-  return currentRead(request as Envelope<Get>, stored.get(bucketOfRequest(request.message) ?? ''))
+  const quorums = stored.get(bucketOfRequest(request.message) ?? '')
+  const read = request as Envelope<Get>
+  if (quorums?.w === undefined || read.message.type !== 'get' || !isExact(read.message))
+    return currentRead(read, quorums)
+  return withQuorums(read, { ...quorums, w: quorums.w })
 }

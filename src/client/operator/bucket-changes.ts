@@ -3,18 +3,24 @@
 // because they never leave the generation that it discards.
 //
 // Invariant: one write of buckets.json commits the change. Nothing before it alters a value, and a freeze
-// exists only in memory, so after a crash the bucket is either unchanged or completely changed.
+// exists only in memory, so after a crash the bucket is either unchanged or completely changed. The
+// exception is a memory-only bucket, which becomes durable in a step of its own before it becomes exact.
 
 import { RingspunError, withRemedy } from '../../base/errors.js'
-import type { Millis } from '../../base/units.js'
+import type { Key, Millis } from '../../base/units.js'
 import { transitMsOf } from '../../core/protocol/reap.js'
+import { hasUnmergedSiblings } from '../../core/versions/read.js'
+import { wall } from '../../runtime/threads/clock.js'
 import { pollUntil } from '../../runtime/threads/poll-until.js'
 import type { DiskSteps } from '../../storage/disk-steps.js'
 import { KeyedMutex } from '../../transactions/keyed-mutex.js'
-import { checkBucketName } from '../arguments/keys.js'
+import type { BucketProperties } from '../api/api.js'
+import type { MakeExactOptions } from '../api/operator.js'
+import { checkBucketName, checkBucketOrDatabase, describe, splitKey } from '../arguments/keys.js'
+import { checkFlag, checkOptions } from '../arguments/option-checks.js'
 import type { Buckets } from '../catalog/buckets.js'
 import { copyBucket } from '../catalog/copy-bucket.js'
-import { exactVersionOf } from '../catalog/given-properties.js'
+import { exactVersionOf, type Given } from '../catalog/given-properties.js'
 import { locksBucket } from '../catalog/internal-buckets.js'
 import type { ClusterCore } from '../cluster/core.js'
 
@@ -35,32 +41,67 @@ export class BucketChanges {
 
   constructor(private readonly ports: ChangePorts) {}
 
-  makeExact(name: string): Promise<void> {
-    const { core, buckets } = this.ports
+  async makeExact(name: string, options: MakeExactOptions): Promise<void> {
+    const { buckets } = this.ports
+    const keepLatest = checkConversion(name, options)
     return this.exclusively(name, async () => {
-      if (!buckets.has(name))
-        return void (await buckets.change(name, buckets.setSteps(name, { exact: true })))
+      if (!buckets.has(name)) await buckets.change(name, buckets.setSteps(name, { exact: true }))
+      // A draft could still take another mode without a conversion.
+      if (buckets.drafts.has(name)) await buckets.change(name, buckets.record(name))
       const before = buckets.get(name)
       if (before.exact) return
       const exact = exactVersionOf(buckets.settings, name, before)
-      const commit = function* (): DiskSteps {
-        if (buckets.get(name) !== before) throw unchanged(name, 'its properties were changed meanwhile')
-        core.current.requests.check(undefined)
-        yield* buckets.setSteps(name, exact, true)
-      }
-      await this.whileFrozen(name, true, async () => {
-        // Exact reads ignore hints, so a hinted write would be missing at first, and appear later.
-        if (!(await this.ports.untilSettled()))
-          throw unchanged(name, 'a node is down, is out of space, or has writes to deliver')
-        if (buckets.promoted.has(name)) await this.ports.flush()
-        await copyBucket(core, name, exact, transitMsOf(buckets.settings.reapAfterMs))
-        await buckets.change(name, commit())
-      })
+      await this.whileFrozen(name, true, () => this.convert(name, before, exact, keepLatest))
     })
   }
 
-  drop(name: string): Promise<boolean> {
+  private async convert(
+    name: string,
+    before: BucketProperties,
+    exact: BucketProperties,
+    keepLatest: boolean,
+  ): Promise<void> {
     const { core, buckets } = this.ports
+    let current = before
+    const store = function* (properties: Given): DiskSteps {
+      if (buckets.get(name) !== current) throw unchanged(name, 'its properties were changed meanwhile')
+      core.current.requests.check(undefined)
+      current = yield* buckets.setSteps(name, properties, true)
+    }
+    // Exact reads ignore hints, so a hinted write would be missing at first, and appear later.
+    if (!(await this.ports.untilSettled()))
+      throw unchanged(name, 'a node is down, is out of space, or has writes to deliver')
+    await this.copy(name, before, before.conflicts === 'siblings' && !keepLatest)
+    // A decider would wait in vain for a volatile version to become durable, so the promotion comes first.
+    if (before.durability === 'memory') {
+      // Without a directory, a bucket that has asked for 'memory' cannot take another durability yet.
+      if (buckets.settings.diskless) buckets.promoted.add(name)
+      else await buckets.change(name, store({ durability: exact.durability }))
+    }
+    try {
+      if (buckets.promoted.has(name)) await this.ports.flush()
+      await buckets.change(name, store(exact))
+    } finally {
+      if (buckets.inspect(name).durability === 'memory') buckets.promoted.delete(name)
+    }
+  }
+
+  /** Copies the bucket in its present mode, so that it keeps its siblings if the conversion fails. */
+  private async copy(name: string, properties: BucketProperties, refusesSiblings: boolean): Promise<void> {
+    const { core, buckets } = this.ports
+    let unmerged: Key | undefined
+    await copyBucket(core, name, properties, transitMsOf(buckets.settings.reapAfterMs), {
+      copied: () => unmerged === undefined,
+      found: (key, object) => {
+        if (refusesSiblings && hasUnmergedSiblings(object, wall())) unmerged ??= key
+      },
+    })
+    if (unmerged !== undefined) throw unmergedSiblings(unmerged)
+  }
+
+  async drop(name: string): Promise<boolean> {
+    const { core, buckets } = this.ports
+    checkBucketName(name)
     return this.exclusively(name, async () => {
       if (name === 'default' || name === locksBucket) {
         const error = new RingspunError('option-invalid', `bucket ${name} cannot be dropped`, {
@@ -76,7 +117,6 @@ export class BucketChanges {
   }
 
   private async exclusively<R>(name: string, change: () => Promise<R>): Promise<R> {
-    checkBucketName(name)
     const place = this.changes.join([name])
     try {
       await place.ready
@@ -103,6 +143,23 @@ export class BucketChanges {
       await announce(name, false)
     }
   }
+}
+
+/** Validates the arguments of `admin.makeExact`, and returns `keepLatest`. */
+export function checkConversion(name: string, options: MakeExactOptions): boolean {
+  checkBucketOrDatabase(name)
+  checkOptions(options, { keepLatest: checkFlag }, 'makeExact')
+  return options.keepLatest === true
+}
+
+function unmergedSiblings(internal: Key): RingspunError {
+  const { bucket, key: bytes } = splitKey(internal)
+  const key = Buffer.from(bytes).toString()
+  const reason = `bucket ${bucket} was not made exact, because the key ${describe(key)} has unmerged siblings`
+  return withRemedy(
+    new RingspunError('too-many-siblings', reason, { bucket, key }),
+    "write each such key again with update or with the context of a get, or keep each key's latest write with { keepLatest: true } or --keep-latest",
+  )
 }
 
 /** Resolves to whether this thread's writes to a frozen bucket have ended in time. */

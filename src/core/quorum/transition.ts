@@ -20,6 +20,10 @@ export interface ChangedQuorums extends ReadQuorum {
   readonly isJoint: boolean
   /** Set if the bucket's deletes are not durable, so that its surplus copies could undo them. */
   readonly isMemoryOnly?: boolean
+  /** Set if the bucket is exact. Its deciders then accept only requests with this n and w. */
+  readonly w?: number
+  /** Set if the bucket has stopped being exact. Its deciders then accept no exact request. */
+  readonly wasExact?: boolean
 }
 
 /** Returns the r for a read that has asked for r of n replicas. */
@@ -43,9 +47,17 @@ export function majorityOf(n: number, wMin = 1): BucketQuorums {
 }
 
 /** Returns the quorums to use while keys are copied. They equal `to` if nothing needs copying. */
-export function jointQuorums(from: BucketQuorums, to: BucketQuorums): BucketQuorums {
+export function jointQuorums(from: ReadQuorum, to: BucketQuorums): BucketQuorums {
   const { n, r } = jointRead(from, to)
   return { n, r, w: to.w + n - to.n }
+}
+
+/**
+ * Returns the quorums of an exact bucket that are correct during a transition even without it: writes just
+ * overlap the joint reads, and n - w + 1 replicas include every earlier write.
+ */
+export function interimQuorums({ n, r }: ReadQuorum): BucketQuorums {
+  return { n, r, w: n - r + 1 }
 }
 
 export function jointRead(from: ReadQuorum, to: ReadQuorum): ReadQuorum {

@@ -3,6 +3,7 @@
 
 import type { Millis } from '../../base/units.js'
 import { seriesEntry } from './attempts.js'
+import { latestOf } from './merge.js'
 import { codecOf } from './mode.js'
 import type { Context, Sibling, StoredObject } from './object.js'
 import { timestampSeconds } from './timestamp.js'
@@ -18,6 +19,12 @@ export function liveSiblings(object: StoredObject, wall: Millis): readonly Sibli
 
 export function hasDeadSibling(object: StoredObject, wall: Millis): boolean {
   return liveSiblings(object, wall).length < object.siblings.length
+}
+
+/** Whether a reader would lose a value if the object kept only its latest sibling. */
+export function hasUnmergedSiblings(object: StoredObject, wall: Millis): boolean {
+  const latest = latestOf(object)
+  return liveSiblings(object, wall).some((each) => !isLive(latest, wall) || !sameValue(each, latest))
 }
 
 export function isLive(sibling: Sibling, wall: Millis): boolean {

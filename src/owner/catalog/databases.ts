@@ -2,8 +2,15 @@
 // server can open, so they never share keys with an application's bucket. The exception is database 0, which
 // is the bucket `default`.
 
+import { RingspunError, withRemedy } from '../../base/errors.js'
 import type { Bucket, BucketOptions, BucketProperties, Cluster } from '../../client/api/api.js'
-import { checkBucketName, databaseBucket, isDatabaseBucket } from '../../client/arguments/keys.js'
+import type { Admin } from '../../client/api/operator.js'
+import {
+  checkBucketName,
+  checkBucketOrDatabase,
+  databaseBucket,
+  isDatabaseBucket,
+} from '../../client/arguments/keys.js'
 import type { KeyCount } from '../../client/bucket/count.js'
 import type { ValueReads } from '../bucket/value-reads.js'
 
@@ -77,6 +84,24 @@ export function databasesInUse(cluster: Cluster): readonly number[] {
   const names = (cluster as Cluster & WithDatabases).storedNames()
   const numbers = names.flatMap((name) => (isDatabaseBucket(name) ? Number(name.slice(1)) : []))
   return numbers.sort((a, b) => a - b)
+}
+
+/** Converts a bucket for an operator, whose typing error must not create one. Databases always exist. */
+export async function makeExistingExact(
+  cluster: Pick<Cluster, 'buckets'> & { readonly admin: Pick<Admin, 'makeExact'> },
+  name: string,
+  keepLatest: boolean,
+): Promise<void> {
+  checkBucketOrDatabase(name)
+  if (
+    name !== 'default' &&
+    !isDatabaseBucket(name) &&
+    !cluster.buckets().some((each) => each.name === name)
+  ) {
+    const error = new RingspunError('option-invalid', `the cluster has no bucket ${name}`, { bucket: name })
+    throw withRemedy(error, 'list the buckets with `ringspun buckets`')
+  }
+  await cluster.admin.makeExact(name, { keepLatest })
 }
 
 /** Opens a bucket for a client or an operator. They pass no options, so stored ones cause no warning. */

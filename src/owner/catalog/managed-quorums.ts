@@ -70,6 +70,8 @@ export class ManagedQuorums {
     this.table.setQuorums(name, quorums)
     // Queues may have been opened in an exact bucket that has too few replicas.
     if (quorums !== undefined) this.reviewLater()
+    // Commit records must follow a bucket that has got more replicas.
+    else if (this.isRunning && this.transactional.has(name)) this.review()
   }
 
   /** Called after a drop. The next bucket of that name may have other quorums. */

@@ -1,18 +1,28 @@
 // Takes an application's bucket through the transition in core/quorum/transition.ts when its n or r changes,
-// whether by a call or by new cluster defaults. The catalog has the new properties from the start, and the
-// joint quorums override them (runtime/shared/quorum-table.ts). It runs in the owning thread.
+// or the w of an exact one, whether by a call or by new cluster defaults. The catalog has the new properties
+// from the start, and the joint quorums override them (runtime/shared/quorum-table.ts). It runs in the owning
+// thread.
 //
 // Invariants: joint quorums are on disk before the properties that need them. They end only after every
 // version that was written before them, including hints and tombstones, has reached all replicas.
 
 import { assert } from '../../base/assert.js'
+import { RingspunError } from '../../base/errors.js'
 import { bucketPrefix } from '../../base/internal-key.js'
+import { limits } from '../../base/limits.js'
 import { type Clock, sleep } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
 import type { BucketProperties } from '../../client/api/api.js'
 import type { Buckets } from '../../client/catalog/buckets.js'
+import { isDecidedLocally, needsCopy } from '../../client/catalog/exact-changes.js'
 import { fitDefaults, hasTunableQuorums } from '../../client/catalog/given-properties.js'
-import { jointRead, needsTransition, type ReadQuorum } from '../../core/quorum/transition.js'
+import {
+  type ChangedQuorums,
+  jointQuorums,
+  jointRead,
+  needsTransition,
+  type ReadQuorum,
+} from '../../core/quorum/transition.js'
 import { otherBuckets, type QuorumTable } from '../../runtime/shared/quorum-table.js'
 import type { DiskSteps } from '../../storage/disk-steps.js'
 import type { Origin, QuorumStore, Transition } from './quorums-file.js'
@@ -52,6 +62,14 @@ export function replicasWritten(buckets: Buckets, name: string, transition: Tran
   return applies && origin !== undefined ? origin.n : properties.n
 }
 
+/** Returns the quorums that override those of the bucket's requests. */
+function entryOf(own: BucketProperties, joint: ReadQuorum | undefined): ChangedQuorums {
+  const isJoint = joint !== undefined
+  if (isDecidedLocally(own)) return { ...jointQuorums(joint ?? own, own), isJoint }
+  const { n, r } = joint ?? own
+  return { n, r, isJoint, isMemoryOnly: own.durability === 'memory' }
+}
+
 export class QuorumChanges {
   /** Every change creates a new value, which voids a copy that is in progress. */
   private readonly joint = new Map<string, Transition>()
@@ -83,7 +101,9 @@ export class QuorumChanges {
       const to = buckets.get(name)
       const befores = earlier.map((each) => ({ ...fitDefaults({ ...defaults, ...each }, given), ...given }))
       const unfinished = stored.get(name) ?? stored.get(otherBuckets)
-      const froms = [unfinished ?? [], befores.filter((from) => needsTransition(from, to))].flat()
+      // An earlier release drops an exact bucket's transition from the record, but not from the catalog.
+      const pending = [unfinished ?? [], buckets.jointReads.get(name) ?? []].flat()
+      const froms = [...pending, ...befores.filter((from) => needsTransition(from, to))]
       if (froms.length === 0 || !hasTunableQuorums(name, to)) continue
       // An earlier release may have written with the new quorums, and the reads must find those writes too.
       const n = Math.min(this.ports.nodes(), Math.max(to.n, ...froms.map((from) => from.n)))
@@ -112,11 +132,13 @@ export class QuorumChanges {
 
   /** Runs before the new properties of an existing bucket are stored. */
   *prepare(name: string, from: BucketProperties, to: BucketProperties): DiskSteps {
+    if (from.exact) this.followExact(name, from, to)
     if (!hasTunableQuorums(name, to)) return
     // A later ring change may leave durable copies behind, which would outlive the bucket's tombstones.
     const leavesDisk = from.durability !== 'memory' && to.durability === 'memory'
     if (leavesDisk) this.lowered.add(name)
-    if (!needsTransition(from, to)) return leavesDisk ? yield* this.save(this.joint) : undefined
+    const isListed = leavesDisk || (from.exact && !to.exact)
+    if (!needsCopy(from, to)) return isListed ? yield* this.save(this.joint) : undefined
     const current = this.joint.get(name) ?? { ...from, origin: originOf(this.ports.buckets, name, from.n) }
     const joint = { ...jointRead(jointRead(current, from), to), origin: current.origin }
     assert(joint.n - joint.r <= current.n - current.r, 'a joint read skips no more replicas than an old read')
@@ -125,10 +147,26 @@ export class QuorumChanges {
     void this.work()
   }
 
+  /** Gives an exact bucket an entry in the table, by which its deciders recognize outdated requests. */
+  private followExact(name: string, from: BucketProperties, to: BucketProperties): void {
+    const refuse = (why: string) =>
+      new RingspunError('unavailable', `bucket ${name} was not changed, because ${why}`, { bucket: name })
+    if (!hasTunableQuorums(name, to)) {
+      if (this.joint.has(name)) throw refuse('it is still being copied for its new quorums')
+      return
+    }
+    if (!isDecidedLocally(from) || (to.exact && !needsCopy(from, to))) return
+    if (!this.ports.table.fits(name))
+      throw refuse(`the quorums of ${limits.changedBucketsMax} buckets have changed already`)
+    this.lowered.add(name)
+    this.publish(name)
+  }
+
   private begin(name: string, joint: Transition, to: ReadQuorum): void {
     assert(joint.r >= 1 && joint.r <= joint.n, 'a joint read asks between 1 and n replicas')
     assert(joint.n >= to.n && joint.r >= to.r, 'joint quorums include the new ones')
     this.joint.set(name, joint)
+    this.ports.buckets.jointReads.set(name, joint)
     this.publish(name)
   }
 
@@ -137,12 +175,12 @@ export class QuorumChanges {
     const { buckets, table, partitions } = this.ports
     const own = buckets.find(name)
     const isTunable = own !== undefined && hasTunableQuorums(name, own)
-    if (!isTunable) for (const names of [this.joint, this.lowered]) names.delete(name)
+    if (!isTunable) for (const names of [this.joint, this.lowered, buckets.jointReads]) names.delete(name)
     const joint = this.joint.get(name)
     if (joint === undefined && !this.lowered.has(name) && table.of(bucketPrefix(name)) === undefined) return
-    const isMemoryOnly = own?.durability === 'memory'
+    const wasExact = buckets.givenOf(name)?.exact === false
     // The entry outlasts the transition, because a slow client may still send requests with the old n.
-    table.set(name, isTunable ? { ...(joint ?? own), isJoint: joint !== undefined, isMemoryOnly } : undefined)
+    table.set(name, isTunable ? { ...entryOf(own, joint), wasExact } : undefined)
     if (!table.fits(name) || this.joint.size === 0) {
       const n = buckets.replicasMax()
       table.set(otherBuckets, this.joint.size > 0 ? { n, r: n, isJoint: true } : undefined)
@@ -205,6 +243,8 @@ export class QuorumChanges {
     const joint = this.joint.get(name)
     assert(joint !== undefined && joint.n >= n, 'a transition has copied the bucket to all its replicas')
     if (n < joint.n) this.lowered.add(name)
+    buckets.jointReads.delete(name)
+    if (isDecidedLocally(buckets.get(name))) yield* buckets.save()
     yield* this.save([...this.joint].filter(([other]) => other !== name))
     assert(this.joint.get(name) === joint, 'the disk queue keeps other changes out while a transition ends')
     this.joint.delete(name)

@@ -29,7 +29,7 @@ export interface QuorumRecord {
   readonly joint: readonly (readonly [bucket: string, transition: Transition])[]
   /**
    * The buckets that have had more replicas or have left the disk, of which nodes may still hold surplus
-   * copies.
+   * copies, and the exact buckets that have had other quorums or have taken another mode.
    */
   readonly lowered: readonly string[]
 }

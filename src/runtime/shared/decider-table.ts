@@ -76,7 +76,11 @@ export class DeciderTable implements Deciders {
       this.lastBucket = bucketOf(key)
     }
     const packed = this.quorums.numberOf(this.lastBucket)
-    return packed === 0 ? undefined : { n: packed >>> 16, r: (packed >>> 8) & 0xff, w: packed & 0xff }
+    if (packed !== 0) return { n: packed >>> 16, r: (packed >>> 8) & 0xff, w: packed & 0xff }
+    const changed = this.changed.of(key)
+    if (changed?.w === undefined) return undefined
+    const { n, r, w, isJoint } = changed
+    return { n, r: isJoint ? r : n - w + 1, w }
   }
 
   /** Only the owning thread may call this. */

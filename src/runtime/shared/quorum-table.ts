@@ -1,4 +1,4 @@
-// The quorums of the buckets whose n or r has changed (owner/catalog/quorum-changes.ts), in shared memory.
+// The quorums of the buckets whose n, r or w has changed (owner/catalog/quorum-changes.ts), in shared memory.
 // Gateways and shared reads apply them, so a transition never waits for a client of any release.
 //
 // Invariant: only the owning thread writes. Until it does, a lookup costs a single load.
@@ -12,13 +12,20 @@ import { NameTable } from './name-table.js'
 /** The entry that applies to every bucket that has found the table full. */
 export const otherBuckets = '*'
 
-function pack({ n, r, isJoint, isMemoryOnly }: ChangedQuorums): number {
-  return (n << 16) | (r << 8) | (isMemoryOnly ? 2 : 0) | Number(isJoint)
+function pack({ n, r, w = 0, isJoint, isMemoryOnly, wasExact }: ChangedQuorums): number {
+  return (w << 24) | (n << 16) | (r << 8) | (wasExact ? 4 : 0) | (isMemoryOnly ? 2 : 0) | Number(isJoint)
 }
 
 function unpack(packed: number): ChangedQuorums {
-  const quorums = { n: packed >>> 16, r: (packed >>> 8) & 0xff, isJoint: (packed & 1) === 1 }
-  return (packed & 2) === 0 ? quorums : { ...quorums, isMemoryOnly: true }
+  const w = packed >>> 24
+  return {
+    n: (packed >>> 16) & 0xff,
+    r: (packed >>> 8) & 0xff,
+    isJoint: (packed & 1) === 1,
+    ...((packed & 2) !== 0 && { isMemoryOnly: true }),
+    ...((packed & 4) !== 0 && { wasExact: true }),
+    ...(w !== 0 && { w }),
+  }
 }
 
 export class QuorumTable {

@@ -10,7 +10,7 @@ import type { Comparison, Explanation } from '../../client/api/reports.js'
 import { backupInThread } from '../../client/operator/write-backup.js'
 import { type ImportTarget, importLines, rulesOf, splitLines } from '../../import-export/import-lines.js'
 import { fromJson, parseJson } from '../../import-export/json-values.js'
-import { openNamed } from '../../owner/catalog/databases.js'
+import { makeExistingExact, openNamed } from '../../owner/catalog/databases.js'
 import { within } from '../../runtime/threads/within.js'
 import { ok, type Reply } from '../resp/reply.js'
 import { integer, type Mutable, word } from './arguments.js'
@@ -76,6 +76,13 @@ async function hints({ server }: Session, args: Arguments): Promise<Reply> {
   else if (what === 'RESUME') await admin.resumeHints(node)
   else if (what === 'DROP') await admin.dropHints(node)
   else throw new CommandError(syntaxError)
+  return ok
+}
+
+/** RS.MAKEEXACT bucket [KEEPLATEST]. */
+async function makeExact({ server }: Session, args: Arguments): Promise<Reply> {
+  const keepLatest = flag(args.slice(1), 'KEEPLATEST')
+  await makeExistingExact(server.cluster, (args[1] as Buffer).toString('latin1'), keepLatest)
   return ok
 }
 
@@ -211,5 +218,6 @@ export const adminCommands: readonly Command[] = [
   adminCommand('rs.verify', -1, 'alone', verify),
   adminCommand('rs.backup', -1, 'alone', backup),
   adminCommand('rs.import', -2, 'alone', importEntries),
+  adminCommand('rs.makeexact', -2, 'alone', makeExact),
   adminCommand('rs.repair', -1, 'alone', repair),
 ]

@@ -23,7 +23,8 @@ export class FakeDisk {
   private readonly path = join(folderOfFile('ringspun-catalog-'), 'file')
 
   load() {
-    return { coverage: 'names', given: this.given, generations: new Map(), creations: new Map(), dropped: [] }
+    const maps = { generations: new Map(), creations: new Map(), jointReads: new Map() }
+    return { coverage: 'names', given: this.given, ...maps, dropped: [] }
   }
 
   *sync(): DiskSteps {

@@ -3,7 +3,16 @@
 import { expect, test } from 'vitest'
 import { simBucket } from '../../../dist/lab/sim/client.js'
 import type { World } from '../../../dist/lab/sim/world.js'
-import { drainHints, get, mustPut, preference, sendAway, startWorld, values } from '../../lab/sim/helpers.js'
+import {
+  drainHints,
+  get,
+  mustPut,
+  preference,
+  put,
+  sendAway,
+  startWorld,
+  values,
+} from '../../lab/sim/helpers.js'
 
 const read = { conflicts: 'last-write-wins', n: 1, r: 1, w: 1 } as const
 const single = { ...read, exact: true, dw: 1, pw: 1, level: 'disk' } as const
@@ -37,4 +46,19 @@ test('a joint read fails while the only old replica is down, and does not report
   sendAway(world, preference(world, 'k').slice(0, 1))
   world.pass(100)
   expect(get(world, 'k', read)).toMatchObject({ type: 'get-failed', code: 'unavailable' })
+})
+
+test('once a bucket has stopped being exact, an exact get writes nothing, and an exact put is refused', () => {
+  const world = withOneReplica()
+  const types = new Set<string>()
+  world.watch = ({ to, message }) => {
+    if (to.kind !== 'vnode') return
+    types.add(message.type)
+    if (message.type === 'put')
+      world.deciders.changed.set(simBucket, { n: 1, r: 1, isJoint: false, wasExact: true })
+  }
+  expect(put(world, 'k', 'new', single)).toMatchObject({ type: 'put-failed', code: 'unavailable' })
+  types.clear()
+  expect([values(world, 'k', read), values(world, 'absent', read)]).toEqual([['old'], []])
+  expect(types).not.toContain('put')
 })
