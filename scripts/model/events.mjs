@@ -1,7 +1,7 @@
 // The events of the model test: changes of properties, an operator's calls, and failures of nodes.
 
 import { hour, MiB } from './choices.mjs'
-import { checkCount, cleared, flushed, promoted } from './model.mjs'
+import { checkCount, cleared, flushed, isCertain, promoted } from './model.mjs'
 import { clearKeys } from './writes.mjs'
 
 /** Changes properties through `setBucket` or `bucket`. The cluster's defaults change between runs. */
@@ -20,6 +20,26 @@ async function change(run, model, properties) {
 export const changes = {
   async changeQuorums(run, model) {
     if (!model.options.exact) await change(run, model, run.choose.quorums())
+  },
+
+  async changeExactQuorums(run, model) {
+    if (!model.options.exact || model.options.home) return
+    const quorums = run.choose.quorums()
+    await change(run, model, { ...quorums, dw: quorums.w })
+  },
+
+  async changeExactDurability(run, model) {
+    if (model.options.exact && !model.options.home)
+      await change(run, model, { durability: run.choose.oneOf('os', 'disk') })
+  },
+
+  async leaveExact(run, model, { properties }) {
+    if (!model.options.exact || model.options.home || run.state.transactional?.includes(model.name)) return
+    if (run.plan.revivesSurplusCopies && properties.n < model.copiesMax) return
+    const mode = run.choose.oneOf({ exact: false }, { conflicts: 'siblings', indexes: {} })
+    await change(run, model, mode)
+    const { exact: _exact, ...others } = model.options
+    model.options = { conflicts: 'last-write-wins', ...others }
   },
 
   async changeDurability(run, model, { properties }) {
@@ -65,6 +85,19 @@ export const changes = {
     await run.settle()
     await run.cluster.admin.makeExact(model.name)
     model.options = { ...model.options, exact: true, dw: properties.w }
+  },
+
+  /** Only an uncertain key may have siblings, and each of them is a candidate. */
+  async makeAnyExact(run, model, { properties }) {
+    if (model.options.exact || model.options.home) return
+    await run.settle()
+    const keepLatest = [...model.rows.keys()].some((key) => !isCertain(model, key))
+    await run.cluster.admin.makeExact(model.name, { keepLatest })
+    const after = run.propertiesOf(model)
+    const { conflicts, durability } = after
+    model.options = { ...model.options, exact: true, conflicts, durability, dw: properties.w }
+    if (properties.durability === 'memory') promoted(model)
+    flushed(model, after)
   },
 }
 

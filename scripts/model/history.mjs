@@ -46,6 +46,11 @@ const fixedIn = {
   siblingsAfterLowerN: '0.9.0',
   // An update or a transaction made an expiring key permanent.
   keptExpiry: '0.10.0',
+  // These changes were refused.
+  changeExactQuorums: '0.10.0',
+  changeExactDurability: '0.10.0',
+  leaveExact: '0.10.0',
+  makeAnyExact: '0.10.0',
 }
 
 /** Describes the build in a folder. */
@@ -121,6 +126,8 @@ function planRuns({ fitsInMemory, nodes }, choose, current, earlier) {
       // Surplus copies can outlast a run, so the later releases count too.
       revivesSurplusCopies: releases.slice(at).some(({ faults }) => faults.includes('siblingsAfterLowerN')),
       // A change of n must be complete before a rollback.
+      // That release would report the interim quorums of an exact bucket that is still being copied.
+      mustFinishExactCopies: next?.faults.includes('changeExactQuorums'),
       mustRepair: next?.faults.includes('changeQuorums') && !release.faults.includes('changeQuorums'),
     }
   })

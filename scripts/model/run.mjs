@@ -226,7 +226,9 @@ class Run {
     if (end !== 'kill') for (const model of this.watchers.keys()) await this.step(reads, 'events', model)
     console.log(`    ${end}`)
     state.nodes = remainingNodeCount(cluster.ring)
-    if (end === 'loseStore' || plan.mustRepair) await this.repair()
+    const hasExact = state.buckets.some(({ options }) => options.exact)
+    const mustFinish = plan.mustFinishExactCopies && hasExact && cluster.status().partitionsToCopy > 0
+    if (end === 'loseStore' || plan.mustRepair || mustFinish) await this.repair()
     if (end === 'kill') {
       const model = this.choose.oneOf(...state.buckets)
       const rows = batchOf(this, model, this.choose.oneOf(0, 5))

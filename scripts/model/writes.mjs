@@ -134,6 +134,8 @@ export const writes = {
       })
     const keys = rows.map(([key]) => [bucket, key])
     for (const [key, row] of rows) inheritExpiry(run, model, key, row)
+    // Such a name stays exact, even after a drop.
+    run.state.transactional = [...new Set([...(run.state.transactional ?? []), model.name])]
     await run.write(model, rows, () => run.cluster.update(keys, change))
   },
 

@@ -13,13 +13,13 @@ const inspection = { isRead: true, accepts: [] }
 /** These calls would disturb the other rows, so they run after them, one at a time. */
 const disruptive = { accepts: [], waves: ['last'] }
 
+const pinned = { durability: 'disk', n: 3, r: 2, w: 2, dw: 2, ttl: 0 }
+
 const bucketChange = {
   accepts: [],
   isPinned: true,
   prepare: ({ cluster, key, waits }) =>
-    cluster
-      .bucket(key, { conflicts: 'last-write-wins', durability: 'disk', n: 3, r: 2, w: 2, dw: 2, ttl: 0 })
-      .put('a', 1, waits),
+    cluster.bucket(key, { ...pinned, conflicts: 'last-write-wins' }).put('a', 1, waits),
   async state({ cluster, key, waits }) {
     const found = cluster.buckets().find(({ name }) => name === key)
     if (found === undefined) return 'missing'
@@ -28,6 +28,12 @@ const bucketChange = {
   },
   before: 'ordinary',
   reuse: ({ cluster, key, waits }) => cluster.bucket(key).put('b', 2, waits),
+}
+
+const exactChange = {
+  ...bucketChange,
+  prepare: ({ cluster, key, waits }) =>
+    cluster.bucket(key, { ...pinned, exact: true, n: 1, r: 1, w: 1, dw: 1 }).put('a', 1, waits),
 }
 
 const comparison =
@@ -99,6 +105,30 @@ export const operationRows = {
     covers: ['Admin.makeExact'],
     call: ({ cluster, key }) => cluster.admin.makeExact(key),
     after: 'exact',
+  },
+  'admin.makeExact of siblings': {
+    ...bucketChange,
+    prepare: ({ cluster, key, waits }) =>
+      cluster.bucket(key, { ...pinned, conflicts: 'siblings' }).put('a', 1, waits),
+    call: ({ cluster, key }) => cluster.admin.makeExact(key, { keepLatest: true }),
+    after: 'exact',
+  },
+  'setBucket of an exact n': {
+    ...exactChange,
+    call: ({ cluster, key }) => cluster.setBucket(key, { n: 3 }),
+    async state({ cluster, key, waits }) {
+      const bucket = cluster.bucket(key)
+      equal((await bucket.get('a', waits)).value, 1)
+      return bucket.properties.n
+    },
+    before: 1,
+    after: 3,
+  },
+  'setBucket of an exact mode': {
+    ...exactChange,
+    call: ({ cluster, key }) => cluster.setBucket(key, { conflicts: 'siblings' }),
+    before: 'exact',
+    after: 'ordinary',
   },
   'admin.dropBucket': {
     ...bucketChange,
