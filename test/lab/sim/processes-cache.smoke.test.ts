@@ -30,6 +30,8 @@ const pinned = [
   7_002_210,
   // A key's loads waited for the tier to remove an invalidated value.
   7_001_573,
+  // Two processes that joined a key's waitlist within microseconds both wrote to the tier.
+  9_100_095,
 ]
 
 describe.runIf(process.platform === 'linux')('a simulated cache', () => {

@@ -1,6 +1,7 @@
 // Tests the leases of loads beside a thread that has stopped.
 
 import { expect, onTestFinished, test } from 'vitest'
+import { now } from '../../../dist/runtime/threads/clock.js'
 import { createLeases, type Lease, Leases } from '../../../dist/runtime/threads/leases.js'
 
 const key = { low: 7, high: 9 }
@@ -11,6 +12,14 @@ function openThreads() {
   onTestFinished(() => running.close())
   return { memory, stopped, running }
 }
+
+test('a write to a tier joins its waitlist behind all others, whatever their arrival times', () => {
+  const { stopped: first, running } = openThreads()
+  const waitlist = { ...key, isLine: true, scope: 1 }
+  const place = first.take({ ...waitlist, arrivedAt: now() + 60_000 }, 600_000) as Lease
+  expect(running.take(waitlist, 600_000)).toMatchObject({ ahead: { at: place.at }, position: 1 })
+  expect(first.take(waitlist, 600_000)?.ahead).toBeUndefined()
+})
 
 test('an overdue lease is taken over while it loads, but not while it stores', async () => {
   const { stopped, running } = openThreads()

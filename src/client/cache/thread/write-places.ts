@@ -46,6 +46,7 @@ export interface Preparation {
 export class Place {
   tables: CacheTables | undefined
   lease: Lease | undefined
+  /** When the place became the first. Only then does it keep its rank if it has to be taken again. */
   arrivedAt: Millis | undefined
   /** True if other threads may have changed the key without waiting for this write. */
   wasLost = false
@@ -123,7 +124,9 @@ export class WritePlaces {
     if (lease === undefined) return undefined
     if (place.isLeft || leases !== this.tables.leases) return void leases.release(lease)
     if (place.lease !== undefined && idOf(place.lease) !== idOf(lease)) place.wasLost = true
-    Object.assign(place, { tables, lease, arrivedAt: place.arrivedAt ?? now() })
+    if (lease.ahead === undefined) place.arrivedAt ??= now()
+    place.tables = tables
+    place.lease = lease
     return lease
   }
 
