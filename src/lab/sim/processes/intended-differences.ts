@@ -8,4 +8,10 @@ export interface IntendedDifference {
   readonly reason: string
 }
 
-export const intendedDifferences: readonly IntendedDifference[] = []
+export const intendedDifferences: readonly IntendedDifference[] = [
+  {
+    figures:
+      /^longest wait of (lists|ledger|siblings|last-write-wins|changing-bucket)($|\.(slowUpdate|transaction) )/,
+    reason: "A key's growing queue serves its calls late instead of refusing them, so no bounded job fails.",
+  },
+]
