@@ -3,7 +3,7 @@
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { type Bucket, Cluster } from '../../dist/index.js'
-import { conflicts } from '../support/conflict-modes.js'
+import { conflicts, toAllReplicas } from '../support/conflict-modes.js'
 import { errorOf, small } from './helpers.js'
 
 let cluster: Cluster
@@ -15,7 +15,7 @@ const names = Array.from({ length: count }, (_, i) => `key ${i}`)
 const waits = { timeout: 60_000 }
 
 beforeAll(async () => {
-  cluster = await Cluster.open({ ...small, memory: 128 * 1024 * 1024 })
+  cluster = await Cluster.open({ ...small, conflicts, memory: 128 * 1024 * 1024 })
   bucket = cluster.bucket('taken', { conflicts })
   await bucket.putMany(
     names.map((name, i) => [name, i] as const),
@@ -56,7 +56,7 @@ describe('arguments are copied at the call', () => {
       ['bob', 2],
     ])
     const key = Buffer.from('ann')
-    const options = { w: 3, timeout: 60_000 }
+    const options = { ...toAllReplicas, timeout: 60_000 }
     const asked = carts.delete(key, options)
     key.write('bob')
     options.w = 99

@@ -81,9 +81,9 @@ test('the first CRDT operation marks the directory as needing data types, and it
   const needs = () => JSON.parse(readFileSync(join(dir, 'ringspun.json'), 'utf8')).needs
   const cluster = await openCluster({ dir, conflicts })
   await cluster.bucket('b').put('k', 1)
-  expect(needs()).toEqual([])
+  expect(needs()).not.toContain('types')
   await cluster.bucket('b').counter('k').add(2)
-  expect(needs()).toEqual(['types'])
+  expect(needs()).toContain('types')
   await cluster.close()
   const again = await openCluster({ dir })
   expect(await again.bucket('b').counter('k').add(3)).toBe(6)

@@ -1,7 +1,7 @@
 // A read judges the expiry of a key at one instant, however often it reads the clock.
 
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { conflicts } from '../support/conflict-modes.js'
+import { conflicts, toAllReplicas } from '../support/conflict-modes.js'
 import { openShared } from './helpers.js'
 
 const cluster = await openShared({ conflicts })
@@ -49,7 +49,7 @@ test.each([
 test('a get returns an expiring value together with its expiry', async () => {
   const bucket = cluster.bucket<string>('gets', { conflicts: 'siblings' })
   // With several siblings, the get decodes the whole object, as every get by messages does.
-  for (const value of ['a', 'b']) await bucket.put('key', value, { expiresAt, w: 3 })
+  for (const value of ['a', 'b']) await bucket.put('key', value, { expiresAt, ...toAllReplicas })
   const read = () => bucket.get('key').then((found) => [found.values, found.expiresAt])
   expect(await resultsOf(read)).toEqual([
     [[], 0],

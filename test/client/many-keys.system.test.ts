@@ -35,7 +35,9 @@ const stored = [
 ]
 const prefixes = ['a', 'ab', 'ab\0', 'ab\xff', 'ab\xff\xff', 'abd', 'b', '']
 
-describe.each(['disk', 'memory'] as const)('keys with a prefix, durability %s', (durability) => {
+const durabilities = ['disk', conflicts === undefined ? 'os' : 'memory'] as const
+
+describe.each(durabilities)('keys with a prefix, durability %s', (durability) => {
   const bytes = (text: string) => Buffer.from(text, 'latin1')
   const name = (prefix: string) => `${durability}${prefixes.indexOf(prefix)}`
 

@@ -3,7 +3,7 @@
 import { tracingChannel } from 'node:diagnostics_channel'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { Explanation } from '../../dist/index.js'
-import { conflicts } from '../support/conflict-modes.js'
+import { conflicts, toAllReplicas } from '../support/conflict-modes.js'
 import { errorOf, expectRefused, openShared } from './helpers.js'
 
 const cluster = await openShared({ conflicts })
@@ -81,7 +81,7 @@ describe('a request with explain', () => {
     // Only a direct put shows the messages to the replicas.
     const orders = cluster.bucket<number>('explained', { conflicts: 'last-write-wins' })
     // Any replica may be the first to respond to the get, so all of them need the value.
-    const put = await orders.put('o-1', 1, { explain: true, w: 3 })
+    const put = await orders.put('o-1', 1, { explain: true, ...toAllReplicas })
     expect(put.explanation?.exchanges.map(({ message }) => message)).toContain(
       'replicate explained/o-1 memory',
     )
@@ -123,7 +123,7 @@ describe('a request with explain', () => {
       indexes: { byCity: ['city'] },
     })
     await orders.put('o-1', { city: 'Oslo' })
-    await orders.put('o-2', { city: 'Rome' }, { w: 3 })
+    await orders.put('o-2', { city: 'Rome' }, toAllReplicas)
     const range = orders.range({ index: 'byCity', from: 'P', explain: true, keyType: 'text' })
     const { entries, explanation } = await range
     expect(entries.map(({ key }) => key)).toEqual(['o-2'])

@@ -2,7 +2,7 @@
 
 import { inspect } from 'node:util'
 import { expect, test } from 'vitest'
-import { conflicts, overwrite } from '../support/conflict-modes.js'
+import { conflicts, overwrite, toAllReplicas } from '../support/conflict-modes.js'
 import { expectRefused, openShared } from './helpers.js'
 
 const cluster = await openShared({ conflicts })
@@ -14,8 +14,8 @@ function copiesOf(result: object | undefined): unknown[] {
 test('every kind of read keeps `value` in a copy and in the console', async () => {
   const bucket = cluster.bucket<object>('reads')
   const value = { city: 'Oslo' }
-  await bucket.put('lasting', value, { w: 3 })
-  await bucket.put('expiring', value, { w: 3, ttl: 600_000 })
+  await bucket.put('lasting', value, toAllReplicas)
+  await bucket.put('expiring', value, { ...toAllReplicas, ttl: 600_000 })
   const results = [
     ...(await bucket.getMany(['lasting', 'expiring'])),
     await bucket.get('lasting'),
@@ -45,10 +45,10 @@ test('a write result keeps `context` and `previous` in a copy', async () => {
 
 test('conflicting siblings can be copied, and only reading `value` throws', async () => {
   const bucket = cluster.bucket<number>('siblings', { conflicts: 'siblings' })
-  await bucket.put('k', 1, { w: 3 })
-  await bucket.put('k', 1, { w: 3 })
+  await bucket.put('k', 1, toAllReplicas)
+  await bucket.put('k', 1, toAllReplicas)
   expect({ ...(await bucket.get('k')) }).toMatchObject({ values: [1, 1], value: 1 })
-  await bucket.put('k', 2, { w: 3 })
+  await bucket.put('k', 2, toAllReplicas)
   for (const result of [await bucket.get('k'), (await bucket.scan()).entries[0]]) {
     for (const copy of copiesOf(result)) {
       expect(copy).toMatchObject({ values: [1, 1, 2] })

@@ -15,7 +15,7 @@ let cluster: Cluster
 let bucket: Bucket<unknown>
 
 beforeAll(async () => {
-  cluster = await Cluster.open({ ...small, memory: 64 * 1024 * 1024 })
+  cluster = await Cluster.open({ ...small, conflicts, memory: 64 * 1024 * 1024 })
   bucket = cluster.bucket('values', { conflicts })
 })
 afterAll(() => cluster.close())

@@ -8,7 +8,8 @@ import { salvageDirectory } from '../../dist/owner/operator/salvage/salvage.js'
 import { openCluster, quick, temporary, until } from '../runtime/threads/cluster-helpers.js'
 import { conflicts, overwrite } from '../support/conflict-modes.js'
 
-const options = { threads: 0, nodes: 4, conflicts, timeout: 30_000 } as const
+/** An exact bucket does not follow the cluster's default n, and changes its own in another way. */
+const options = { threads: 0, nodes: 4, conflicts: conflicts ?? 'siblings', timeout: 30_000 } as const
 const keys = Array.from({ length: 200 }, (_, at) => `k${at}`).sort()
 const one = { n: 1, r: 1, w: 1 }
 const three = { n: 3, r: 2, w: 2 }

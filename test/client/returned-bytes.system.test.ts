@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { MessageChannel, Worker } from 'node:worker_threads'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { type Bucket, Cluster, type GetResult } from '../../dist/index.js'
-import { conflicts } from '../support/conflict-modes.js'
+import { conflicts, toAllReplicas } from '../support/conflict-modes.js'
 import { small } from './helpers.js'
 
 interface Photo {
@@ -21,14 +21,14 @@ const lengths = [0, 1, 8, 31, 100, 1000, 1537, 3000, 20_000]
 const bytesOf = (length: number) => Buffer.from(Array.from({ length }, (_, i) => (i * 7 + length) & 0xff))
 
 beforeAll(async () => {
-  cluster = await Cluster.open({ ...small, memory: 64 * 1024 * 1024 })
+  cluster = await Cluster.open({ ...small, conflicts, memory: 64 * 1024 * 1024 })
   photos = cluster.bucket('photos', { conflicts })
   raw = cluster.bucket('raw', { conflicts })
   for (const length of lengths) {
     // The keys also vary in length. Some values expire, because those take a different read path.
     const ttl = length % 2 === 0 ? {} : { ttl: 600_000 }
-    await photos.put(`${length}`, { who: 'ann', pixels: bytesOf(length) }, { w: 3, ...ttl })
-    await raw.put(`${length}`, bytesOf(length), { w: 3, ...ttl })
+    await photos.put(`${length}`, { who: 'ann', pixels: bytesOf(length) }, { ...toAllReplicas, ...ttl })
+    await raw.put(`${length}`, bytesOf(length), { ...toAllReplicas, ...ttl })
   }
 })
 afterAll(() => cluster.close())
@@ -55,7 +55,7 @@ const reads: readonly (readonly [string, Read])[] = [
   [
     'previous',
     async (bucket, key) =>
-      (await bucket.expire(key, Date.now() + 600_000, { returnPrevious: true, w: 3 })).previous,
+      (await bucket.expire(key, Date.now() + 600_000, { returnPrevious: true, ...toAllReplicas })).previous,
   ],
 ]
 

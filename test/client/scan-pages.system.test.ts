@@ -3,7 +3,7 @@
 
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { Cluster } from '../../dist/index.js'
-import { conflicts } from '../support/conflict-modes.js'
+import { conflicts, toAllReplicas } from '../support/conflict-modes.js'
 import { small } from './helpers.js'
 
 const count = 4000
@@ -14,7 +14,7 @@ beforeAll(async () => {
   cluster = await Cluster.open({ ...small, conflicts, partitions: 128 })
   await cluster.bucket<number>('full').putMany(
     stored.map((key) => [key, 1] as const),
-    { w: 3, timeout: 30_000 },
+    { ...toAllReplicas, timeout: 30_000 },
   )
 })
 afterAll(() => cluster.close())

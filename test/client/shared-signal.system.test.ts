@@ -5,7 +5,7 @@ import { expect, test } from 'vitest'
 import { conflicts } from '../support/conflict-modes.js'
 import { errorOf, openShared } from './helpers.js'
 
-const cluster = await openShared()
+const cluster = await openShared({ conflicts })
 const many = <T>(make: (index: number) => T): T[] => Array.from({ length: 50 }, (_, index) => make(index))
 
 /** Starts 50 waits of each kind. They end after `finish` or when the signal is aborted. */

@@ -5,7 +5,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { tracingChannel } from 'node:diagnostics_channel'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
-import { conflicts, overwrite } from '../support/conflict-modes.js'
+import { conflicts, overwrite, toAllReplicas } from '../support/conflict-modes.js'
 import { errorOf, expectRefused, openShared } from './helpers.js'
 
 const cluster = await openShared({ conflicts })
@@ -212,7 +212,7 @@ test('each function runs in the async context of its caller', async () => {
 })
 
 test('a loop of updates that write nothing lets the event loop run', async () => {
-  await numbers.put('idle', 1, { w: 3 })
+  await numbers.put('idle', 1, toAllReplicas)
   let hasTurned = false
   setImmediate(() => (hasTurned = true))
   for (let call = 0; call < 2_000; call++) await numbers.update('idle', () => undefined)

@@ -13,6 +13,9 @@ export const mode =
 /** The option that chooses this mode. */
 export const conflicts = mode === 'exact' ? undefined : mode
 
+/** Makes a write wait for all three replicas. An exact bucket has only one w, and its reads need no more. */
+export const toAllReplicas = mode === 'exact' ? {} : { w: 3 }
+
 /** Replaces a key's value as an application would in the bucket's mode. */
 export async function overwrite<T>(
   bucket: Bucket<T>,

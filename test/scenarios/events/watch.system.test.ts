@@ -6,9 +6,9 @@ import { Worker } from 'node:worker_threads'
 import { afterAll, expect, onTestFinished, test } from 'vitest'
 import { type BucketEvent, Cluster } from '../../../dist/index.js'
 import { openSmall, small } from '../../client/helpers.js'
-import { conflicts } from '../../support/conflict-modes.js'
+import { conflicts, toAllReplicas } from '../../support/conflict-modes.js'
 
-const shared = await Cluster.open(small)
+const shared = await Cluster.open({ ...small, conflicts })
 afterAll(() => shared.close())
 
 /** Starts a watch. `next` returns its events one at a time, as short strings. */
@@ -41,7 +41,7 @@ test('a watch reports the puts, deletes, expiries and clears of all threads, onc
   const bucket = cluster.bucket('watched')
   const write = await writer(cluster)
   // An event is repeated if two replicas lag by 100 ms, which they may while they compile their first write.
-  await bucket.put('warm-up', 0, { w: 3 })
+  await bucket.put('warm-up', 0, toAllReplicas)
   // Events are ordered only per key, and a later write may replace an event that is still on its way.
   await bucket.put('a1', 1)
   expect(await next()).toBe('put a1')
@@ -79,7 +79,7 @@ test('a read after an event sees its write', async () => {
 })
 
 test('a watch reports missed events when a node dies, and then continues', async () => {
-  const cluster = await openSmall()
+  const cluster = await openSmall({ conflicts })
   const { next } = await watch(cluster)
   cluster.faults.kill(1)
   expect(await next()).toBe('missed: node-ended')
@@ -93,7 +93,7 @@ test('a watch reports missed events when a node dies, and then continues', async
 })
 
 test('a watch ends when its loop exits, its signal aborts, or the cluster closes', async () => {
-  const cluster = await openSmall()
+  const cluster = await openSmall({ conflicts })
   const left = await watch(cluster)
   await cluster.bucket('watched').put('k', 1)
   for await (const _event of left.events) break

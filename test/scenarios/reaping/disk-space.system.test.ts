@@ -7,7 +7,7 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import type { LocalCluster } from '../../../dist/owner/cluster/cluster.js'
 import { openCluster } from '../../../dist/owner/cluster/open-cluster.js'
 import { temporary } from '../../runtime/threads/cluster-helpers.js'
-import { conflicts } from '../../support/conflict-modes.js'
+import { conflicts, toAllReplicas } from '../../support/conflict-modes.js'
 import { availableStores } from '../../support/stores.js'
 
 const timeout = 60_000
@@ -25,7 +25,15 @@ function sizeOf(dir: string): number {
 }
 
 describe.each(availableStores)('on %s', { timeout: 120_000 }, (store) => {
-  const options = { store, nodes: 3, partitions: 8, threads: 0, w: 3, reapAfterMs: 1, log: () => {} }
+  const options = {
+    store,
+    nodes: 3,
+    partitions: 8,
+    threads: 0,
+    ...toAllReplicas,
+    reapAfterMs: 1,
+    log: () => {},
+  }
 
   async function open(dir: string, command?: object): Promise<LocalCluster> {
     const cluster = await openCluster(
