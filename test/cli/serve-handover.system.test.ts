@@ -65,7 +65,7 @@ test.skipIf(isWindows)(
 
 test("after SIGINT, the writes of a server's own thread do not prolong the wait", async () => {
   const dir = temporary()
-  const served = await serveDirectory({ ...options, dir, threads: 0, log: () => {} })
+  const served = await serveDirectory({ ...options, conflicts: 'siblings', dir, threads: 0, log: () => {} })
   const member = await attachSlowSuccessor(dir)
   let isOver = false
   void served.awaitSuccessor(Promise.resolve()).then(() => (isOver = true))

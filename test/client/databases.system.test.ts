@@ -23,7 +23,8 @@ test('a database is separate from all buckets, is last-write-wins, and survives 
   await cluster.close()
 
   const again = await openCluster({ dir })
-  expect(databasesInUse(again)).toEqual([3, 4])
+  // Database 4 was only read.
+  expect(databasesInUse(again)).toEqual([3])
   expect((await openDatabase<string>(again, 3).get('k')).values).toEqual(['two'])
 })
 

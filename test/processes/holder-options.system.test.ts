@@ -48,18 +48,24 @@ test('a process keeps its durability beside a weaker holder, unless the bucket h
 
 test('a durability that a bucket takes from a process causes one warning, whose call undoes it', async () => {
   const dir = sharedDirectory()
-  await open(dir, { durability: 'memory' })
+  const script = await Cluster.open({
+    dir,
+    shared: { lingerMs: 0 },
+    conflicts: 'siblings',
+    durability: 'memory',
+  })
+  onTestFinished(() => script.close())
+  await script.bucket('orders').put('first', 1, { timeout: 60_000 })
   const lines: string[] = []
   const log = (_level: string, text: string) => lines.push(text)
   const cluster = await Cluster.open({
     dir,
-    shared: { lingerMs: 0 },
-    durability: 'disk',
+    shared: { lingerMs: 0, memory: 'socket' },
     timeout: 60_000,
     log,
   })
   onTestFinished(() => cluster.close())
-  cluster.bucket('scratch', { durability: 'memory' })
+  cluster.bucket('scratch', { conflicts: 'siblings', durability: 'memory' })
   await Promise.all(['a', 'b'].map((key) => cluster.bucket('orders').put(key, 1)))
   await cluster.setBucket('orders', { durability: 'memory', dw: 0 })
   expect(cluster.bucket('orders').properties).toMatchObject({ durability: 'memory', dw: 0 })

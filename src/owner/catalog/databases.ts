@@ -79,7 +79,7 @@ export function setDatabase(
   return openDatabase(cluster, index, properties).properties
 }
 
-/** Returns the databases other than 0 that have ever been opened, in ascending order. The rest are empty. */
+/** Returns the databases other than 0 that are stored or open, in ascending order. The rest are empty. */
 export function databasesInUse(cluster: Cluster): readonly number[] {
   const names = (cluster as Cluster & WithDatabases).storedNames()
   const numbers = names.flatMap((name) => (isDatabaseBucket(name) ? Number(name.slice(1)) : []))
