@@ -1,6 +1,7 @@
 // A clear or a drop that takes effect while writes of one key are queued does not reorder them.
 
-import { expect, test } from 'vitest'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { expect, test, vi } from 'vitest'
 import type { Writes } from '../../dist/client/bucket/parts.js'
 import type { ClusterCore } from '../../dist/client/cluster/core.js'
 import { conflicts, overwrite } from '../support/conflict-modes.js'
@@ -71,4 +72,21 @@ test('a put that is queued behind an update does not write to a dropped bucket',
   const refused = { status: 'rejected', reason: { code: 'bucket-dropped', outcome: 'refused' } }
   expect(results).toMatchObject([refused, refused])
   expect((await cluster.bucket('dropped').get('job')).values).toEqual([])
+})
+
+test('a clear removes the writes that its thread has in flight, even if the count is faster', async () => {
+  const jobs = cluster.bucket<string>('in-flight')
+  const { requests } = (jobs as unknown as Internals).core.current
+  const [deliver, held] = [requests.path.deliver, []]
+  const spy = vi.spyOn(requests.path, 'deliver')
+  spy.mockImplementation((envelope) =>
+    envelope.message.type === 'put' ? held.push(envelope) : deliver(envelope),
+  )
+  const calls = Promise.all([jobs.put('job', 'running'), jobs.clear()])
+  await jobs.count()
+  await sleep(50)
+  spy.mockRestore()
+  for (const envelope of held) deliver(envelope)
+  await calls
+  expect([held.length, await jobs.has('job')]).toEqual([1, false])
 })

@@ -4,6 +4,7 @@
 
 import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
+import { pollUntil } from '../../runtime/threads/poll-until.js'
 import { within } from '../../runtime/threads/within.js'
 import type { PrefixOptions } from '../api/api.js'
 import { prefixText } from '../arguments/keys.js'
@@ -15,7 +16,7 @@ import { countReachable } from './count.js'
 import { prefixShape } from './scan.js'
 import { type Cleared, clearBucket } from './walk.js'
 
-/** The longest wait for the nodes to count their keys. */
+/** The longest wait for the nodes to count their keys, and for this thread's writes in flight. */
 const countMsMax: Millis = 5_000
 
 /**
@@ -32,7 +33,12 @@ export async function clear(
   if (prefixText(prefix) !== '' || isCatchingUp(core.current, bucket.name))
     return clearBucket(bucket, core, options)
   const timeout = Math.min(checkWaitOptions(options) ?? countMsMax, countMsMax)
-  const keys = await countReachable(bucket, core, { ...options, timeout })
+  // A write that the clear overtakes is sent again, and would outlive it.
+  const haveEnded = core.current.requests.writesTo(bucket.name)
+  const [keys] = await Promise.all([
+    countReachable(bucket, core, { ...options, timeout }),
+    pollUntil(() => haveEnded() || signal?.aborted === true, timeout),
+  ])
   core.current.requests.check(signal)
   // A dropped bucket is empty, but its successor may belong to other code.
   if (core.current.creationOf(bucket.name) !== undefined) bucket.identity.checkWritable()

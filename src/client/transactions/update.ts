@@ -103,7 +103,9 @@ function membersOf(core: ClusterCore, keys: unknown): Member[] {
     if (!(bucket instanceof ClusterBucket) || !bucket.belongsTo(core))
       throw invalid(`a transaction needs buckets from this cluster object, got ${describe(bucket)}`)
     if (bucket.identity.checkWritable().exact !== true)
-      throw invalid(`bucket ${bucket.name} is not exact: a transaction needs buckets with exact: true`)
+      throw invalid(
+        `bucket ${bucket.name} is not exact: a transaction needs exact buckets, so convert it with cluster.admin.makeExact`,
+      )
     if (bucket.properties.home === 'all')
       throw invalid(
         `bucket ${bucket.name} has a home, and transactions do not span hosts: keep the values under one key and use bucket.update, or use cluster.lock with home: 'all'`,
