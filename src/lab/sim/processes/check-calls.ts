@@ -116,6 +116,9 @@ function isExcused(call: Call, history: History, plan: Plan): boolean {
   const { client, startedAt, endedAt, error } = call
   // `close` waits for the requests in flight, but not for loaders, locks or the next step of a call.
   if (client.leftAt <= endedAt && (call.boundMs !== undefined || client.leftAt <= startedAt)) return true
+  // Nor does it wait for an update whose function has run for a second, and may itself be awaiting `close`.
+  const isSlowUpdate = /update/i.test(call.name) && endedAt - startedAt > slackMs
+  if (client.leftAt <= endedAt && isSlowUpdate && error?.code === 'closed') return true
   // Nothing promises that a write takes less than the shortest `timeout` of a cluster.
   if (call.timeoutMs !== undefined && call.timeoutMs < slackMs) return true
   // A key's queue sheds nothing, so steady arrivals explain only conflicts and fixed deadlines.
