@@ -26,7 +26,8 @@ export function changeWarnings(bucket: string, before: Given, after: BucketPrope
   if (before.exact && !after.exact)
     warnings.push(`bucket ${bucket} is no longer exact; to convert it back, call cluster.admin.makeExact`)
   const [from, to] = [before.conflicts, after.conflicts]
-  if (from !== undefined && from !== to)
+  // A conversion to an exact bucket drops siblings only if it was told to.
+  if (from !== undefined && from !== to && !after.exact)
     warnings.push(`bucket ${bucket} changes conflicts from '${from}' to '${to}'; ${effects[to]}`)
   return warnings
 }
