@@ -74,6 +74,7 @@ describe('the programs in the manual', () => {
       'docs/guides/memoizing.md 1',
       'docs/guides/migrating.md 1',
       'docs/guides/migrating.md 2',
+      'docs/guides/modes.md 1',
       'docs/guides/ranges.md 1',
       'docs/guides/ranges.md 2',
       'docs/guides/testing.md 1',

@@ -32,6 +32,8 @@ const bucketChange = {
 
 const exactChange = {
   ...bucketChange,
+  // The bucket starts with one replica, which does not survive the loss of its node.
+  isPinned: false,
   prepare: ({ cluster, key, waits }) =>
     cluster.bucket(key, { ...pinned, exact: true, n: 1, r: 1, w: 1, dw: 1 }).put('a', 1, waits),
 }
