@@ -1,5 +1,6 @@
 // Tests a cache with a tier. A Map stands in for the store that several hosts would share.
 
+import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
 import { clock } from '../../../dist/client/testing/testing.js'
 import type { Tier, TierEntry } from '../../../dist/index.js'
@@ -196,6 +197,25 @@ describe('a tier', () => {
     expect(cache.peek('c')).toBeUndefined()
     await cluster.close()
     expect(log.at(-1)).toBe('unwatched')
+  })
+
+  test('delays close, but no load, while a write-behind tier receives a loaded value', async () => {
+    const cluster = await openSmall()
+    const log: string[] = []
+    const set = async (key: string) => {
+      // This is less than the time for which a load waits for a write-through tier.
+      await sleep(key === 'slow' ? 1_000 : 150)
+      log.push(`written ${key}`)
+    }
+    const cache = cluster.cache<string>('loaded', {
+      tier: { get: () => undefined, set, writes: { behind: 1 } },
+    })
+    await cache.set('warm', 'value')
+    await expect.poll(() => log.splice(0), { timeout: 10_000 }).toEqual(['written warm'])
+    log.push(`loaded ${await cache.getOrSet('quick', () => 'quick')}`)
+    await cache.getOrSet('slow', () => 'slow')
+    await cluster.close()
+    expect(log).toEqual(['loaded quick', 'written quick', 'written slow'])
   })
 
   test('receives only the last value of a key with write-behind', async () => {

@@ -16,7 +16,10 @@ interface Load {
   fence(): Promise<void>
 }
 
-/** Once this has resolved, changes wait for the write, so the load may release its lease. */
+/**
+ * Once this has resolved, changes wait for the write, so the load may release its lease. `written` is set if
+ * the load's caller should wait for the write, which it does not with a write-behind tier.
+ */
 export async function startTierWrite<T>(
   writer: TierWriter<T>,
   key: string,
@@ -53,6 +56,9 @@ export async function startTierWrite<T>(
     if (wasLost) await load.fence()
   }
   const { written, settled } = send('set', (signal) => tier.set?.(key, write.value, write, signal))
-  settled.then(verify).then(end, end)
-  return { written }
+  const ended = settled.then(verify).then(end, end)
+  if ((tier.writes ?? 'through') === 'through') return { written }
+  writer.loaded.add(ended)
+  void ended.then(() => writer.loaded.delete(ended))
+  return {}
 }

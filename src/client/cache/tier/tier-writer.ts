@@ -35,6 +35,8 @@ export class TierWriter<T> {
   private readonly behind = new Map<string, Buffered<T>>()
   /** The buffered keys by tag, until an invalidation flushes them. All are also under `undefined`. */
   private readonly tagged = new Map<string | undefined, Set<string>>()
+  /** The loaded values that a write-behind tier is receiving. Only `flush` waits for them. */
+  readonly loaded = new Set<Promise<void>>()
   private timer: NodeJS.Timeout | undefined
 
   constructor(
@@ -153,10 +155,10 @@ export class TierWriter<T> {
     return () => this.behind.get(key) === buffered && this.behind.delete(key)
   }
 
-  /** Waits for the buffered values to be written, unless the tier is silent. */
+  /** Waits for the buffered and loaded values to be written, unless the tier is silent. */
   async flush(): Promise<void> {
     const { order } = this
-    const flushed = this.flushBuffer()
+    const flushed = [...this.flushBuffer(), ...this.loaded]
     if (flushed.length > 0)
       await order.waits.inTime(order.enter('delete'), Promise.all(flushed), undefined, true).catch(() => {})
   }
