@@ -1,6 +1,7 @@
 // Tests which values an index holds, and how a range treats its bounds, offset and cursor.
 
 import { expect, test, vi } from 'vitest'
+import type { ClusterBase } from '../../dist/client/cluster/cluster-base.js'
 import type { Bucket, RangeOptions } from '../../dist/index.js'
 import { errorOf, openShared } from './helpers.js'
 
@@ -67,6 +68,33 @@ test('an array in a later field matters only to a range that has a bound on it, 
   expect(await keysOf(bucket, { equals: ['ann'] })).toBe('a')
   expect(await keysOf(bucket, { equals: ['bob', 'news'] })).toBe('b')
   expect(await errorOf(() => keysOf(bucket, { equals: ['ann', 'news'] }))).toMatchObject(arrayRefusal)
+})
+
+test('a range fails if its index is empty because the path of a field leads through arrays', async () => {
+  const orders = cluster.bucket('array-paths', { indexes: { by: ['items.sku'], other: ['note.text'] } })
+  expect(await keysOf(orders, { equals: ['tea'] })).toBe('')
+  await orders.put('a', { items: [{ sku: 'tea' }], note: [] })
+  const refusal = { code: 'option-invalid', message: expect.stringContaining('leads through an array') }
+  for (const bounds of [{ equals: ['tea'] }, {}])
+    for (const call of [() => keysOf(orders, bounds), () => orders.count({ index: 'by', ...bounds })])
+      expect(await errorOf(call)).toMatchObject(refusal)
+  expect(await keysOf(orders, { index: 'other' })).toBe('')
+  await orders.put('a', { items: { sku: 'jam' } })
+  expect(await keysOf(orders, { equals: ['tea'] })).toBe('')
+})
+
+test('a bounded range or count needs no further request to rule out arrays', async () => {
+  const bucket = cluster.bucket('no-arrays', { indexes: { by: ['owner', 'v'] } })
+  await bucket.put('a', { owner: 'ann', v: 1 })
+  const bounds = { index: 'by', equals: ['ann'], from: 1 }
+  await keysOf(bucket, bounds)
+  const { requests } = (cluster as unknown as ClusterBase).core.current
+  const send = vi.spyOn(requests, 'send')
+  expect([await keysOf(bucket, bounds), await bucket.count(bounds)]).toEqual(['a', 1])
+  const limits = send.mock.calls.flatMap(([message]) => (message.type === 'range' ? [message.limit] : []))
+  send.mockRestore()
+  // A count lists the keys while a replica is still missing the write.
+  expect(limits.filter((limit) => limit < 1_000)).toEqual([128, 0])
 })
 
 test.each([

@@ -278,7 +278,14 @@ function respondWithRange(pending: PendingRange, turn: GatewayTurn): void {
     hintPages.length === 0 &&
     !fetched.some(({ hasShadowed }) => hasShadowed) &&
     (isSame || areVouchedFor(pending, textsIn(entries)))
-  turn.send(client, { type: 'range-answered', entries, isCut, count: -1, isCertain }, envelope.request)
+  const found = { entries, isCut, count: -1, isCertain, areProbesEmpty: areProbesEmpty(pending) }
+  turn.send(client, { type: 'range-answered', ...found }, envelope.request)
+}
+
+/** Hints are not probed. */
+function areProbesEmpty({ responses, hintPages }: PendingRange): boolean {
+  if (hintPages.length > 0) return false
+  return [...responses.values()].every((each) => typeof each === 'string' || each.areProbesEmpty === true)
 }
 
 /** Whether r complete primaries have listed each entry. Lagging and former replicas list outdated ones. */
@@ -308,7 +315,8 @@ function areVouchedFor(
  * Responds with the number of keys. For each slot, the nodes together hold every key exactly once. If r slots
  * agree on a sum and no other slot has more keys, that sum is the count, as in count.ts.
  */
-function sumCounts({ envelope, ring, hinted, responses }: PendingRange, turn: GatewayTurn): void {
+function sumCounts(pending: PendingRange, turn: GatewayTurn): void {
+  const { envelope, ring, hinted, responses } = pending
   const { n, r } = envelope.message
   // If every node holds all keys, each node takes the place of a slot.
   const eachHasAllKeys = ring.nodes.length <= n
@@ -341,7 +349,7 @@ function sumCounts({ envelope, ring, hinted, responses }: PendingRange, turn: Ga
   )
   const count = agreed === undefined ? -1 : (agreed[0] as number)
   const isMaximum = known.every((other) => (other[0] as number) <= count)
-  respondWithCount(envelope, isMaximum ? count : -1, turn)
+  respondWithCount(envelope, isMaximum ? count : -1, turn, areProbesEmpty(pending))
 }
 
 function decline({ from, request }: Envelope, turn: GatewayTurn): void {
@@ -349,7 +357,12 @@ function decline({ from, request }: Envelope, turn: GatewayTurn): void {
   turn.send(from as Address<'client'>, response, request)
 }
 
-function respondWithCount({ from, request }: Envelope, count: number, turn: GatewayTurn): void {
-  const response = { type: 'range-answered', entries: Buffer.alloc(0), isCut: false, count } as const
-  turn.send(from as Address<'client'>, response, request)
+function respondWithCount(
+  { from, request }: Envelope,
+  count: number,
+  turn: GatewayTurn,
+  areProbesEmpty = false,
+): void {
+  const found = { entries: Buffer.alloc(0), isCut: false, count, areProbesEmpty }
+  turn.send(from as Address<'client'>, { type: 'range-answered', ...found }, request)
 }

@@ -2,7 +2,8 @@
 // elements, so such a range would silently leave out the values that contain the bound.
 //
 // Invariant: every call checks again, because any writer may store an array at any time. The index does not
-// distinguish arrays from NaN and objects, which rightly match no bound, so the check reads those values.
+// distinguish arrays from NaN and objects, which rightly match no bound, so the check reads those values. It
+// is skipped if the response to the range itself shows that there are none.
 
 import { RingspunError, withRemedy } from '../../base/errors.js'
 import { termsOfType } from '../../core/indexing/terms.js'
@@ -14,10 +15,26 @@ import { fetchEntries, type Ranged, RangeReader } from './range-reader.js'
 
 const unordered = termsOfType('unordered')
 
+/** Returns the prefixes of the entries that `checkArrayFields` would read, if any field has a bound. */
+export function arrayProbes(query: Query): string[] | undefined {
+  if (query.terms.length === 0) return undefined
+  return onePerField(query).map(({ field }) => termsBefore(query, field) + unordered.from)
+}
+
+function onePerField({ terms }: Query): GivenTerm[] {
+  return terms.filter(({ field }, at) => field === at)
+}
+
+function termsBefore({ terms }: Query, field: number): string {
+  return terms
+    .slice(0, field)
+    .map(({ term }) => term)
+    .join('')
+}
+
 /** Checks each field that has a bound, among the entries that match the bounds of the earlier fields. */
 export async function checkArrayFields<T>(bucket: Ranged<T>, core: ClusterCore, query: Query): Promise<void> {
-  const onePerField = query.terms.filter(({ field }, at) => field === at)
-  await Promise.all(onePerField.map((given) => checkField(bucket, core, query, given)))
+  await Promise.all(onePerField(query).map((given) => checkField(bucket, core, query, given)))
 }
 
 async function checkField<T>(
@@ -26,8 +43,7 @@ async function checkField<T>(
   query: Query,
   { option, field }: GivenTerm,
 ): Promise<void> {
-  const earlier = query.terms.slice(0, field).map(({ term }) => term)
-  const begin = earlier.join('')
+  const begin = termsBefore(query, field)
   const bounded = { ...query, from: begin + unordered.from, to: begin + unordered.to, isReverse: false }
   if ((await fetchEntries(bucket, core, { ...bounded, limit: 1 })).entries.length === 0) return
   const name = query.names[field] as string

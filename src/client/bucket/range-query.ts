@@ -59,6 +59,8 @@ export interface Query extends Bounds {
   /** The bounds that apply to fields, in the order of the fields. */
   readonly terms: readonly GivenTerm[]
   readonly waits: RequestOptions
+  /** Set if the nodes are to look for arrays as well (array-fields.ts). */
+  readonly probes?: readonly string[] | undefined
 }
 
 export interface PageQuery extends Query {

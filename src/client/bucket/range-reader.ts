@@ -40,6 +40,8 @@ export class RangeReader<T, K extends keyof KeyTypes> {
   private readonly inSnapshot: SnapshotRange | undefined
   /** The part of the range that has not been read. */
   rest: Bounds
+  /** Whether a response has shown that the index has no entry under the query's `probes`. */
+  areProbesEmpty = false
   /** Whether the index may still lack the values of transactions that have committed. */
   private mayLag: boolean
 
@@ -130,8 +132,21 @@ export class RangeReader<T, K extends keyof KeyTypes> {
     return this.fetch(this.rest, limit, waits, isSkipped)
   }
 
-  private fetch(bounds: Bounds, limit: number, waits: RequestOptions, isSkipped = false): Promise<Proposal> {
-    return fetchEntries(this.bucket, this.core, { ...this.query, ...bounds, limit, waits, isSkipped })
+  private async fetch(
+    bounds: Bounds,
+    limit: number,
+    waits: RequestOptions,
+    isSkipped = false,
+  ): Promise<Proposal> {
+    const page = await fetchEntries(this.bucket, this.core, {
+      ...this.query,
+      ...bounds,
+      limit,
+      waits,
+      isSkipped,
+    })
+    this.areProbesEmpty ||= page.areProbesEmpty
+    return page
   }
 }
 
@@ -139,14 +154,14 @@ export class RangeReader<T, K extends keyof KeyTypes> {
 export async function fetchEntries(
   { prefix, properties }: Scanned,
   core: ClusterCore,
-  { names, from, to, limit, isReverse, waits, isSkipped = false }: EntriesQuery,
-): Promise<Page & { readonly count: number; readonly isCertain: boolean }> {
+  { names, from, to, limit, isReverse, waits, probes, isSkipped = false }: EntriesQuery,
+): Promise<Page & Required<Pick<RangeResponse, 'count' | 'isCertain' | 'areProbesEmpty'>>> {
   const { n, r, conflicts } = properties
-  const wanted = { prefix, fields: names, from, to, limit, isReverse }
+  const wanted = { prefix, fields: names, from, to, limit, isReverse, ...(probes && { probes }) }
   const message = { type: 'range', ...wanted, isSkipped, conflicts, n, r } as const
   const response = await core.current.requests.send(message, timeoutOf(waits, core.current), waits.signal)
-  const { entries, isCut, count, isCertain = false } = response as RangeResponse
-  return { entries: textsIn(entries), isCut, count, isCertain }
+  const { entries, isCut, count, isCertain = false, areProbesEmpty = false } = response as RangeResponse
+  return { entries: textsIn(entries), isCut, count, isCertain, areProbesEmpty }
 }
 
 interface Confirmed<T, K extends keyof KeyTypes> {

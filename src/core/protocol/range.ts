@@ -26,6 +26,8 @@ export interface EntriesQuery {
   readonly n: number
   /** The bucket's mode, which decides whether older siblings count (runtime/key-stats/shadowed-values.ts). */
   readonly conflicts?: Conflicts | undefined
+  /** Prefixes of entries that the client expects not to exist. See `areProbesEmpty`. */
+  readonly probes?: readonly string[] | undefined
 }
 
 /** Client to gateway. The response is `range-answered` or `range-failed`. */
@@ -58,6 +60,8 @@ export interface RangeResponse {
   readonly count: number
   /** For `isSkipped`, whether r replicas vouch for each entry, so that a get would confirm it. */
   readonly isCertain?: boolean
+  /** Whether r replicas have no entry under any of the `probes`. If not, there may still be none. */
+  readonly areProbesEmpty?: boolean
 }
 
 export interface RangeFailed {
@@ -88,6 +92,8 @@ export interface EntriesFetched {
   readonly lacking: readonly Partition[]
   /** Set if the list may have keys that a get does not find, although the node is up to date. */
   readonly hasShadowed?: true
+  /** Set if the entries in memory show that the list has none under any of the `probes`. */
+  readonly areProbesEmpty?: true
 }
 
 /** `index-too-large` means that the list does not fit in memory. On any other code, the gateway retries. */

@@ -6,7 +6,7 @@
 import { limits } from '../../base/limits.js'
 import type { Millis, Partition } from '../../base/units.js'
 import type { Slots } from '../../core/indexing/counts.js'
-import type { Bounds } from '../../core/indexing/pages.js'
+import { type Bounds, end } from '../../core/indexing/pages.js'
 import type { Gap } from '../../core/indexing/sorted-list.js'
 import { listOf } from '../../core/protocol/key-list.js'
 import type { EntriesFailed, EntriesFetched, EntriesQuery, FetchEntries } from '../../core/protocol/range.js'
@@ -50,7 +50,7 @@ interface Waiting {
   readonly rows: number
 }
 
-type Found = Pick<EntriesFetched, 'entries' | 'isCut' | 'tally'>
+type Found = Pick<EntriesFetched, 'entries' | 'isCut' | 'tally' | 'areProbesEmpty'>
 
 const nothing: Found = { entries: listOf([]), isCut: false, tally: [] }
 
@@ -88,7 +88,18 @@ export class IndexReader {
     const found = wanted.limit === 0 ? this.count(index, wanted) : this.page(index, wanted)
     if (found === undefined) respond({ type: 'entries-failed', code: 'recovering' })
     else if ('gap' in found) this.load(index, found.gap, { request, rows })
-    else this.respond(request, found)
+    else
+      this.respond(request, this.areProbesEmpty(index, wanted) ? { ...found, areProbesEmpty: true } : found)
+  }
+
+  /** Loads no rows. If a probe reaches a gap, the client sends a request for it, which does. */
+  private areProbesEmpty({ sorted }: Index, { probes }: EntriesQuery): boolean {
+    const isEmpty = (from: string) => {
+      const probe = { from, to: from + end, limit: 1, isReverse: false }
+      const page = sorted.page(probe, limits.walkBytesMax, this.ports.wall())
+      return !('gap' in page) && page.entries.length === 0
+    }
+    return probes?.every(isEmpty) ?? false
   }
 
   /** Responds with all entries or with none. A listing that is too long does not keep the list in use. */
