@@ -70,3 +70,13 @@ export async function untilReady(
     if (now() >= until) throw new RingspunError('home-not-ready', progressOf(home))
   }
 }
+
+/** Waits until the host has all the buckets of its home, or has given up and serves its own copy. */
+export async function untilStarted(core: ClusterCore, timeoutMs: Millis): Promise<void> {
+  for (const until = now() + timeoutMs; ; await sleep(threadClock, pollMs)) {
+    const { home, requests } = core.current
+    if (home?.isStarting() !== true) return
+    requests.check(undefined)
+    if (now() >= until) throw new RingspunError('home-not-ready', progressOf(home))
+  }
+}

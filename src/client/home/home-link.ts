@@ -16,6 +16,8 @@ export interface HomeState {
   /** The buckets with a home that have caught up. A holder of an earlier release sends neither field. */
   readonly served?: readonly string[]
   readonly closeTimeoutMs?: number
+  /** Missing if the holder runs 0.9.0 or earlier. */
+  readonly isStarting?: boolean
   /** Missing if the holder process runs a release without a bus. */
   readonly bus?: BusState | undefined
 }
@@ -40,5 +42,7 @@ export interface HomeLink {
   decide(request: ExactRequest, deadline: Millis): Promise<ExactResponse>
   /** Whether a bucket with a home has caught up, so that the application may use it. */
   serves(bucket: string): boolean
+  /** Whether the host is in its first catch-up, during which it may not even know all the buckets. */
+  isStarting(): boolean
   status(): HomeStatus
 }

@@ -31,6 +31,7 @@ import { isBackedUp } from '../catalog/internal-buckets.js'
 import type { ClusterBase } from '../cluster/cluster-base.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { checkDisk } from '../cluster/diskless.js'
+import { untilStarted } from '../home/catching-up.js'
 import { visibleRows } from '../transactions/locked-keys.js'
 import { openSnapshot } from '../transactions/reads.js'
 import { threadTiming } from '../watch/event-clock.js'
@@ -42,6 +43,8 @@ const searchedAtOnce = 16
 
 /** The timeout for each step of a snapshot, which must outlast restarting nodes. */
 const snapshotMsMax = 60_000
+/** How long a backup waits for a host that is still downloading the buckets of its home. */
+const startMsMax = 60_000
 
 const deflateOptions = { level: constants.Z_BEST_SPEED, chunkSize: 64 * 1024 }
 
@@ -55,7 +58,10 @@ export async function* backupOf(
   skipsCorrupt = false,
 ): AsyncGenerator<Buffer, Summary & { readonly bytes: number }> {
   const { core, ring, options } = cluster
-  if (only === undefined) checkDisk('a backup', core.current.diskless)
+  if (only === undefined) {
+    checkDisk('a backup', core.current.diskless)
+    await untilStarted(core, startMsMax)
+  }
   const begun = new Date(wall()).toISOString()
   const writer = new FrameWriter()
   const skipped = skipsCorrupt ? new Set<Partition>() : undefined

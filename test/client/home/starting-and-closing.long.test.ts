@@ -247,3 +247,17 @@ test('a cluster with a home can be backed up', async () => {
   await cluster.admin.backup(file)
   expect(statSync(file).size).toBeGreaterThan(0)
 })
+
+test('a backup on a new host waits for the buckets that it has not downloaded yet', async () => {
+  const home = startHome()
+  const old = await openHost(home, 'old', small)
+  for (const name of ['first', 'second', 'third'])
+    await old.bucket(name, replicated).put('k', 1, { home: true })
+  const settings = settingsOf(home, 'new')
+  const resume = stallEntries(settings.home)
+  const cluster = await openHost(home, 'new', { ...small, home: settings })
+  const backup = cluster.admin.backup(join(directory(), 'backup'))
+  await Promise.race([backup, new Promise((resolve) => setTimeout(resolve, 3_000))])
+  resume()
+  expect(await backup).toMatchObject({ keys: 3 })
+})
