@@ -218,7 +218,8 @@ export class Transaction {
     const first = await this.readAll(keys, (key) => this.readUnlocked(key))
     if (keys.length === 1) return first
     const second = await this.readAll(keys, (key) => this.transactions.keys.read(key, this.call.deadline))
-    return this.areSame(keys, first, second) ? first : undefined
+    // After a clear, some of the old keys may still be readable while others are gone.
+    return this.areSame(keys, first, second) && !this.isAnyCleared(keys) ? first : undefined
   }
 
   /** Also reports the keys that have changed to the waitlist. */

@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test, vi } from 'vitest'
 import type { Writes } from '../../dist/client/bucket/parts.js'
 import type { ClusterCore } from '../../dist/client/cluster/core.js'
+import { transactionsOf } from '../../dist/client/transactions/ports.js'
 import { conflicts, overwrite } from '../support/conflict-modes.js'
 import { openShared } from './helpers.js'
 
@@ -89,4 +90,30 @@ test('a clear removes the writes that its thread has in flight, even if the coun
   for (const envelope of held) deliver(envelope)
   await calls
   expect([held.length, await jobs.has('job')]).toEqual([1, false])
+})
+
+test("a transaction's function never sees a half-cleared bucket", async () => {
+  const pair = cluster.bucket<number>('pair', { exact: true })
+  await Promise.all([pair.put('a', 1), pair.put('b', 1)])
+  const { core, writes } = pair as unknown as Internals
+  const { keys, ports } = transactionsOf(core)
+  const read = keys.read.bind(keys)
+  const kept = writes.locate('b').key
+  const version = await read(kept, ports.now() + 30_000)
+  let cleared: Promise<number> | undefined
+  // The clear overtakes the reads, and the nodes have dropped only one of the old keys so far.
+  const spies = [
+    vi.spyOn(ports, 'peek').mockReturnValue(undefined),
+    vi.spyOn(keys, 'read').mockImplementation(async (key, deadline) => {
+      cleared ??= pair.clear()
+      await cleared
+      if (!keys.isCleared(key)) return read(key, deadline)
+      return key === kept ? version : undefined
+    }),
+  ]
+  const seen: unknown[] = []
+  const both = ['a', 'b'].map((key) => [pair, key] as const)
+  await cluster.update(both, (values) => void seen.push(values))
+  for (const spy of spies) spy.mockRestore()
+  expect(seen).toEqual([[undefined, undefined]])
 })
