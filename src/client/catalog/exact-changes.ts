@@ -43,6 +43,8 @@ export function checkedChange(catalog: Catalog, name: string, known: BucketPrope
     return asOrdinary(catalog.settings, known, asked)
   }
   if (isManaged(name, known)) checkManaged(catalog.settings, name, known, asked)
+  else if (asked.exact === undefined && asked.conflicts !== undefined && asked.durability === 'memory')
+    throw cannotEvict(name)
   return isDecidedLocally(known) ? withFittingQuorums(catalog.settings, known, asked) : asked
 }
 
@@ -92,6 +94,14 @@ function checkManaged({ dir }: ClusterSettings, name: string, known: Given, { du
   const isSame = durability === known.durability || (durability === 'memory' && dir === undefined)
   if (durability !== undefined && !isSame)
     throw refusal(name, 'durability', 'holds queues or locks, so its durability cannot be changed')
+}
+
+/** Without a directory, the bucket would accept these options and still refuse writes when it is full. */
+function cannotEvict(name: string): RingspunError {
+  return withRemedy(
+    refusal(name, 'exact', "is exact, and cannot have durability 'memory'"),
+    'omit that option, or give up exactness with exact: false',
+  )
 }
 
 /** A thread that learned of the change late would bypass the decider, so only a conversion may make it. */

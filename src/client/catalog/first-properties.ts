@@ -9,6 +9,7 @@ import { limits } from '../../base/limits.js'
 import type { BucketProperties } from '../api/api.js'
 import { isDatabaseBucket } from '../arguments/keys.js'
 import { type ClusterSettings, checkQuorum, defaultsOf, resolveDefaults } from '../arguments/options.js'
+import { checkDisk } from '../cluster/diskless.js'
 import { fitDefaults, type Given, resolveProperties, withoutNone } from './given-properties.js'
 
 /** What has been said about a bucket that no thread has written yet. */
@@ -68,6 +69,8 @@ function exactMode(own: ClusterSettings, name: string, { asked, defaults }: Draf
     dw: checkQuorum('dw', asked.dw ?? capped(dw, w) ?? w, Math.max(w, asked.w ?? w)),
   }
   if ((asked.durability ?? durability) === 'memory') throw needsMode(name, 'durability', "'memory'")
+  // An exact bucket without a directory reports 'os', but a program that asks for it expects files.
+  if (asked.durability === 'os') checkDisk("durability 'os'", own.diskless)
   if (wanted.w !== w)
     throw needsMode(name, 'w', `${wanted.w}, which is not the majority of n (${n})`, 'any node is down')
   if (wanted.dw !== w) throw needsMode(name, 'dw', `${wanted.dw}, which is less than w (${w})`)

@@ -83,3 +83,21 @@ test('a bucket takes any mode until it is recorded for a write, and keeps its ot
   catalog.queue.runNow(catalog.record('orders'))
   expect(() => catalog.set('orders', { exact: true })).toThrow(/makeExact/)
 })
+
+test("without a directory, durability 'os' is refused unless the bucket names exact", () => {
+  const catalog = new Buckets(checkClusterOptions({}))
+  expect(() => catalog.set('orders', { durability: 'os' })).toThrow('needs a data directory')
+  const { exact, durability } = catalog.set('copy', catalog.set('orders', {}))
+  expect([exact, durability]).toEqual([true, 'os'])
+})
+
+test('without a directory, a written exact bucket does not ignore the options that make a bucket evict', () => {
+  const catalog = new Buckets(checkClusterOptions({}))
+  const evicting = { ...latest, durability: 'memory' } as const
+  catalog.queue.runNow(catalog.record('pages'))
+  expect(() => catalog.set('pages', evicting)).toThrow(
+    expect.objectContaining({ code: 'option-invalid', remedy: expect.stringContaining('exact: false') }),
+  )
+  expect(catalog.set('pages', { ...evicting, exact: true }).durability).toBe('os')
+  expect(catalog.set('pages', { ...evicting, exact: false }).durability).toBe('memory')
+})
