@@ -18,11 +18,13 @@ test.skipIf(process.platform === 'win32')(
     primary.child.kill('SIGSTOP')
     await killHolder(dir)
     await worker.do('putAgain', { key: 'key', value: 1 })
-    expect(await worker.do('properties')).toMatchObject(volatile)
+    expect(await worker.do('options')).toMatchObject(volatile)
+    // The worker has created this bucket, so it has the worker's defaults.
+    expect(await worker.do('properties')).toMatchObject({ ttl: 0, durability: 'disk' })
     await primary.kill()
     await stopHolder(dir)
     await worker.do('putAgain', { key: 'key', value: 2 })
-    expect(await worker.do('properties')).toMatchObject({ ttl: 0, durability: 'disk', dw: 1 })
+    expect(await worker.do('options')).toMatchObject({ ttl: 0, durability: 'disk', dw: 1 })
   },
 )
 
