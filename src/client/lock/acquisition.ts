@@ -108,7 +108,8 @@ export class Acquisition {
     } catch (error) {
       if (!isTemporary(error)) throw error
       // The work has not run, and a claim that may have been written is released, so the call had no effect.
-      throw this.error(error.outcome === 'refused' ? error.code : 'unavailable', error.message, error)
+      const isSilent = error.outcome !== 'refused' || error.code === 'decider-changed'
+      throw this.error(isSilent ? 'unavailable' : error.code, error.message, error)
     }
   }
 
