@@ -43,3 +43,13 @@ test('a directory whose internal buckets inherited defaults survives the loss of
   const records = await jobs.getMany(await all(jobs.keys(patient)), patient)
   expect(new Set(records.map(({ expiresAt }) => expiresAt))).toEqual(new Set([0]))
 }, 180_000)
+
+test("queues refuse a default bucket with the application's data, and take one that was only read", async () => {
+  const cluster = await openCluster({ conflicts: undefined })
+  await cluster.bucket('orders', { ttl: 600_000 }).put('o-1', 1)
+  await expect(bullmq(cluster, { bucket: 'orders' })).rejects.toThrow(/has other data/)
+  expect((await cluster.bucket('orders').get('o-1')).expiresAt).toBeGreaterThan(0)
+  await cluster.bucket('jobs').get('none')
+  await bullmq(cluster, { bucket: 'jobs' })
+  expect(cluster.bucket('jobs').properties.indexes).toHaveProperty('places')
+})

@@ -5,7 +5,7 @@
 
 import { RingspunError, withRemedy } from '../../base/errors.js'
 import type { Cluster } from '../../client/api/api.js'
-import { queueIndexes } from '../../client/catalog/internal-buckets.js'
+import { holdsQueues, queueIndexes } from '../../client/catalog/internal-buckets.js'
 import { inChunks, JobStore } from './store.js'
 
 type QueueCluster = Pick<Cluster, 'bucket' | 'options'> &
@@ -27,11 +27,12 @@ export async function openStore(cluster: QueueCluster, name: string): Promise<Jo
 
 /** The queues take over a bucket that was only read, but not one that holds the application's data. */
 async function checkUnused(cluster: QueueCluster, name: string): Promise<void> {
-  const isOrdinary = () => cluster.buckets?.().some((each) => each.name === name && !each.properties.exact)
+  const isOrdinary = () =>
+    cluster.buckets?.().some((each) => each.name === name && !holdsQueues(each.properties))
   // Another thread may take the bucket over, and add jobs, during the count.
   if (!isOrdinary() || (await cluster.bucket(name).count()) === 0 || !isOrdinary()) return
-  const reason = `bucket ${name} cannot hold queues, because it has other data and is not exact`
-  const error = new RingspunError('option-invalid', reason, { option: 'exact' })
+  const reason = `bucket ${name} cannot hold queues, because it has other data`
+  const error = new RingspunError('option-invalid', reason, { option: 'bucket' })
   throw withRemedy(error, "give the queues their own bucket: bullmq(cluster, { bucket: 'jobs' })")
 }
 
