@@ -38,7 +38,8 @@ async function untilStored(name, operation) {
         error.code,
         name === 'open' ? /^(storage-unavailable|holder-failed)$/ : /^storage-unavailable$/,
       )
-      assert.equal(error.outcome, 'refused')
+      // A cache's change that has started is indeterminate, whatever made it fail.
+      if (name !== 'cache') assert.equal(error.outcome, 'refused')
     }
   }
   assert.fail(`${name} never succeeds`)
