@@ -78,6 +78,7 @@ function ioredisScenarios(startServer: StartServer): void {
 
     test('calls the RS commands', async () => {
       const redis = await open()
+      await redis.call('RS.BUCKET', 'carts', 'CONFLICTS', 'siblings')
       const context = await redis.call('RS.PUT', 'carts', 'k', 'v1')
       await redis.call('RS.PUT', 'carts', 'k', 'v2')
       const [seen, ...values] = (await redis.call('RS.GET', 'carts', 'k')) as string[]

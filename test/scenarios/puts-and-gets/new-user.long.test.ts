@@ -77,6 +77,7 @@ test('results are plain data that an application can print, compare and serializ
 
 test('a merge function that would never be called is refused', async () => {
   const cluster = await openCluster()
+  await cluster.bucket('default').put('k', 1)
   expect(() => cluster.bucket('default', { merge: (a) => a })).toThrow(/conflicts: 'siblings'/)
 })
 

@@ -43,9 +43,9 @@ describe('a write', () => {
     }
   })
 
-  test('without a directory has the level memory', async () => {
+  test('to a bucket with durability memory has that level', async () => {
     const cluster = await openCluster()
-    const written = await cluster.bucket('quorums').put('k', 'v', { w: 3 })
+    const written = await cluster.bucket('quorums', { durability: 'memory' }).put('k', 'v', { w: 3 })
     expect(written).toMatchObject({ level: 'memory', w: 3 })
   })
 
