@@ -110,8 +110,10 @@ describe('a bucket that becomes durable', () => {
   it('keeps its values when a new holder has a durable default', async () => {
     const { dir, members } = await openMembers(1, { ...inMemory, threads: 1, partitions: 8 })
     const cluster = await open({ dir, threads: 1, shared: { lingerMs: 0 } })
-    await cluster.bucket('users').putMany(rows(300))
-    expect(cluster.bucket('users').properties).toMatchObject(inMemory)
+    const writer = await open({ dir, threads: 1, shared: { lingerMs: 0 }, ...inMemory })
+    await writer.bucket('users').putMany(rows(300))
+    expect(writer.bucket('users').properties).toMatchObject(inMemory)
+    await writer.close()
     await members[0].do('close')
     const previous = holderOf(dir)
     await promisify(execFile)(process.execPath, ['dist/cli/main.cjs', 'stop', '--dir', dir])

@@ -42,14 +42,15 @@ async function open(memory: 'socket' | undefined) {
 describe.each([undefined, 'socket'] as const)('with shared.memory %s, another thread', (memory) => {
   test('changes a key in the tier only after a set or a load has written it', async () => {
     const { cache, events, callThere, inTier, result } = await open(memory)
-    const writes = [() => cache.set('ann', 1, tagged), () => cache.getOrSet('ann', () => 1, tagged)]
+    const writes = [(key) => cache.set(key, 1, tagged), (key) => cache.getOrSet(key, () => 1, tagged)]
+    // A set may outlive a change that overlaps it, so each round has its own key.
     for (const [at, change] of [
-      ['delete', 'ann'],
+      ['delete', 'key 0'],
       ['invalidate', 'team', 'gone'],
       ['clear'],
-      ['set', 'ann', 2],
+      ['set', 'key 3', 2],
     ].entries()) {
-      const written = writes[at % 2]()
+      const written = writes[at % 2](`key ${at}`)
       const end = await inTier()
       callThere(...change)
       await sleep(1_200)
