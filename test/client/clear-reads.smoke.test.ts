@@ -14,7 +14,7 @@ async function overtaken(name: string): Promise<Bucket<number>> {
   await bucket.put('stock', 77)
   const { current } = (bucket as unknown as { core: ClusterCore }).core
   const { requests, shared } = current
-  if (shared !== undefined) vi.spyOn(shared, 'read').mockReturnValue(undefined)
+  for (const read of ['read', 'readFinal']) if (shared) vi.spyOn(shared, read).mockReturnValue(undefined)
   type Read = (response: unknown, message: unknown) => unknown
   const sender = requests as unknown as { dispatch(...args: unknown[]): Promise<unknown> }
   const dispatch = sender.dispatch.bind(requests)

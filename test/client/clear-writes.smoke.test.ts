@@ -16,8 +16,16 @@ const kinds: [string, BucketOptions<number>][] = [
   ['siblings', { conflicts: 'siblings' }],
 ]
 
+/** Clears as another thread would. This thread's `clear` would wait for the write that is being held. */
+function clearElsewhere(bucket: Bucket<number>): Promise<unknown> {
+  return (bucket as unknown as { core: ClusterCore }).core.current.beginGeneration(bucket.name)
+}
+
 /** Holds the next put that leaves this thread until `change` has finished. */
-function overtake(bucket: Bucket<number>, change: () => Promise<unknown> = () => bucket.clear()): void {
+function overtake(
+  bucket: Bucket<number>,
+  change: () => Promise<unknown> = () => clearElsewhere(bucket),
+): void {
   const { requests } = (bucket as unknown as { core: ClusterCore }).core.current
   const { path } = requests as unknown as { path: RequestPath }
   const { deliver } = path
@@ -49,7 +57,7 @@ describe.each(kinds)('in a bucket of the kind %s, after a clear has overtaken it
   test('a delete reports the value that was written after the clear', async () => {
     const bucket = await filled('delete')
     overtake(bucket, async () => {
-      await bucket.clear()
+      await clearElsewhere(bucket)
       // An unordered write passes the key's queue.
       const { core } = bucket as unknown as { core: ClusterCore }
       const spy = vi.spyOn(core.current.requests.writes, 'find').mockReturnValueOnce(undefined)

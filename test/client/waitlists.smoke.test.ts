@@ -160,6 +160,7 @@ test("a slow read does not use up a batch's turn", async () => {
       .spyOn(requests.admitted, 'sendFor')
       .mockImplementation((...read) => setTimeout(300).then(() => sendFor(...read))),
     vi.spyOn(requests, 'sendWrite'),
+    vi.spyOn(cluster.core.current.shared, 'readFinal').mockReturnValue(undefined),
   ]
   onTestFinished(() => {
     for (const spy of spies) spy.mockRestore()

@@ -41,8 +41,8 @@ test('a bucket has its own counters on each thread, which are summed by name', (
   counters.values[other + 5]! += 7
   counters.values[counters.group(70, 'bucket', 'cart')]! += 2
   expect(counters.groups('bucket')).toEqual([
-    { kind: 'bucket', name: 'cart', values: [3, 0, 0, 0, 0, 0] },
-    { kind: 'bucket', name: 'übrige', values: [0, 0, 0, 0, 0, 7] },
+    { kind: 'bucket', name: 'cart', values: [3, 0, 0, 0, 0, 0, 0, 0] },
+    { kind: 'bucket', name: 'übrige', values: [0, 0, 0, 0, 0, 7, 0, 0] },
   ])
 })
 
