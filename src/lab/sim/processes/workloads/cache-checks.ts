@@ -131,6 +131,12 @@ function mayLoseEntries(
   return !isKeeper || others.length > 0 || (isCrash && clears.some(({ startedAt }) => startedAt < until))
 }
 
+/** Other threads do not wait for a paused one, so it removes the loaded value that its tier was storing. */
+function interruptsTierWrite({ kind, from, client }: Disturbance, load: Call, { tier }: CacheFacts): boolean {
+  if (tier === undefined || kind !== 'pause-client' || client !== load.client) return false
+  return from > load.startedAt && from < load.endedAt + tier.callMsMax
+}
+
 function checkExpiry(calls: readonly Call[], { history, fail }: WorkloadContext, facts: CacheFacts): void {
   for (const read of calls) {
     const id = read.found?.[0] ?? nothing
@@ -200,6 +206,7 @@ function checkRetention(
     ]
     if (rivals.some((call) => !isAfter(call) && !isBefore(call))) continue
     if (losses.some(({ from }) => from > write.startedAt && from < read.endedAt)) continue
+    if (!isSet && history.disturbances.some((each) => interruptsTierWrite(each, write, facts))) continue
     fail(
       isDelete ? 'a delete does not report the value' : 'a cache loses an entry without a reason',
       write,
