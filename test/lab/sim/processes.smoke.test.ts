@@ -67,6 +67,8 @@ const pinned = [
   7_600_155,
   // An invalidated entry hid the outcome of another thread's load, so a waiting call ran its own loader.
   7_600_251,
+  // A process paused while its tier was storing a loaded value, and then removed that value.
+  967_263_137,
   // A watch missed the siblings that a change to last-write-wins had hidden.
   7_601_993,
   // Just after all nodes had paused, a put reported that its key had no value.
