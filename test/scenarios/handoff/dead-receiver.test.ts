@@ -49,11 +49,19 @@ function untilTakenOver(seed: number): Moving {
   return { world, key, decider, giver, other, receiver }
 }
 
+it.each(seeds(1, 20))(
+  'a receiver does not count for a source that has no room for the write (%i)',
+  (seed) => {
+    const { world, key, decider, giver, other } = untilTakenOver(seed)
+    refuseCopies(world, giver)
+    separate(world, decider, other)
+    expect(put(world, key, 'first', { ...exact, condition: 'absent' }).type).toBe('put-failed')
+  },
+)
+
 describe('when a receiver dies after it has taken over', () => {
   it.each(seeds(1, 20))('a lock that it acknowledged is not granted again (%i)', (seed) => {
-    const { world, key, decider, giver, other, receiver } = untilTakenOver(seed)
-    // The source node forwards the write, but has no room to store it.
-    refuseCopies(world, giver)
+    const { world, key, decider, other, receiver } = untilTakenOver(seed)
     separate(world, decider, other)
     mustPut(world, key, 'first', { ...exact, condition: 'absent' })
     world.network.healAll()
