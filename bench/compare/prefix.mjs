@@ -19,7 +19,7 @@ export async function run({ options }) {
   const redis = server && new Redis({ port, host: '127.0.0.1' }).on('error', () => {})
   const lmdb = open(`${dir}/lmdb`)
   const settings = { nodes: 3, conflicts: 'last-write-wins', timeout: 120_000, log: () => {} }
-  const cluster = await Cluster.open({ conflicts: 'siblings', dir: `${dir}/ringspun`, ...settings })
+  const cluster = await Cluster.open({ dir: `${dir}/ringspun`, ...settings })
   try {
     if (redis) await until('Redis', () => redis.ping())
     const results = {}

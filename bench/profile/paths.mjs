@@ -27,7 +27,7 @@ export async function run({ options }) {
     await plant(dist, new URL('paths-worker.mjs', import.meta.url).href)
     const { Cluster } = await import(pathToFileURL(`${dist}/index.js`).href)
     const settings = { nodes: 3, memory: 2 ** 29, conflicts: 'last-write-wins', timeout: 60_000, log() {} }
-    const open = (name) => Cluster.open({ conflicts: 'siblings', dir: `${dir}/${name}`, ...settings })
+    const open = (name) => Cluster.open({ dir: `${dir}/${name}`, ...settings })
     const chosen = workloadsOf(keys).filter(([name]) => only.test(name))
     const results = {}
     if (chosen.length > 0) results.requests = await requests(open, keys, chosen, Number(options.rounds ?? 50))

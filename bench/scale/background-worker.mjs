@@ -64,7 +64,7 @@ function startTraffic(requests, rate) {
 async function open({ build, dir, keys, rate }) {
   const { Cluster } = await import(pathToFileURL(`${build}/dist/ringspun.js`))
   const options = { nodes: 3, conflicts: 'last-write-wins', reapAfterMs, log: () => {} }
-  const cluster = await Cluster.open({ conflicts: 'siblings', dir: `${dir}/data`, ...options })
+  const cluster = await Cluster.open({ dir: `${dir}/data`, ...options })
   context = { cluster, dir, keys }
   await fill(cluster.bucket('ballast'), keys)
   await fill(cluster.bucket('single', { n: 1, r: 1, w: 1 }), keys / 4)
