@@ -19,7 +19,10 @@ async function change(run, model, properties) {
 
 export const changes = {
   async changeQuorums(run, model) {
-    if (!model.options.exact) await change(run, model, run.choose.quorums())
+    if (model.options.exact) return
+    const quorums = run.choose.quorums()
+    // The next run passes the model's options again, including the dw of a bucket that was exact.
+    await change(run, model, model.options.dw > quorums.w ? { ...quorums, dw: quorums.w } : quorums)
   },
 
   async changeExactQuorums(run, model) {
