@@ -8,12 +8,13 @@ import { RingspunError, withRemedy } from '../../base/errors.js'
 import { majorityOf, needsTransition } from '../../core/quorum/transition.js'
 import type { BucketProperties } from '../api/api.js'
 import type { ClusterSettings } from '../arguments/options.js'
-import type { Given } from './given-properties.js'
+import { definedOf, type Given } from './given-properties.js'
 import { isManaged } from './internal-buckets.js'
 
 interface Catalog {
   readonly settings: ClusterSettings
   hasTransactions(name: string): boolean
+  givenOf(name: string): Given | undefined
 }
 
 /** Whether the bucket is exact, and this host's nodes decide its requests. */
@@ -34,7 +35,8 @@ export function needsCopy(from: BucketProperties, to: BucketProperties): boolean
 export function checkedChange(catalog: Catalog, name: string, known: BucketProperties, asked: Given): Given {
   if (!known.exact) {
     if (asked.exact === true) throw notExact(name, known)
-    return asked
+    const given = catalog.givenOf(name)
+    return given?.exact === false ? withLoweredQuorums(given, asked) : asked
   }
   // Last-write-wins alone asks for no change, because an exact bucket has that mode too.
   const leaves = asked.exact === undefined ? asked.conflicts === 'siblings' : asked.exact === false
@@ -70,11 +72,18 @@ function withFittingQuorums({ defaults }: ClusterSettings, known: BucketProperti
 
 /** The bucket keeps its quorums, as far as they fit the new properties. */
 function asOrdinary({ diskless }: ClusterSettings, known: BucketProperties, asked: Given): Given {
-  const n = asked.n ?? known.n
-  const w = asked.w ?? Math.min(known.w, n)
-  const isInMemory = diskless !== undefined || asked.durability === 'memory'
-  const dw = asked.dw ?? (isInMemory ? 0 : Math.min(known.dw, w))
-  return { ...asked, exact: false, r: asked.r ?? Math.min(known.r, n), w, dw }
+  const kept = { r: known.r, w: known.w, dw: diskless === undefined ? known.dw : 0 }
+  return { ...kept, ...withLoweredQuorums(kept, definedOf(asked)), exact: false }
+}
+
+/** Lowers the stored quorums that the change makes impossible. A bucket that was exact never chose them. */
+function withLoweredQuorums(stored: Given, asked: Given): Given {
+  const n = asked.n ?? Infinity
+  const most = { r: n, w: n, dw: asked.durability === 'memory' ? 0 : (asked.w ?? n) }
+  const lowered = (['r', 'w', 'dw'] as const).filter(
+    (name) => asked[name] === undefined && (stored[name] ?? 0) > most[name],
+  )
+  return { ...asked, ...Object.fromEntries(lowered.map((name) => [name, most[name]])) }
 }
 
 function checkMayLeave(catalog: Catalog, name: string, known: BucketProperties): void {

@@ -87,3 +87,23 @@ test('queues cannot take over a bucket that is still being copied', () => {
   buckets.set('b', { n: 3 })
   expect(() => buckets.set('b', { exact: true, indexes: queueIndexes })).toThrow('still being copied')
 })
+
+test.each([
+  [{ w: 1 }, { n: 3, r: 2, w: 1, dw: 1 }],
+  [{ n: 1 }, { n: 1, r: 1, w: 1, dw: 1 }],
+  [{ w: 3 }, { n: 3, r: 2, w: 3, dw: 2 }],
+  [{ durability: 'memory' }, { n: 3, r: 2, w: 2, dw: 0 }],
+] as const)(
+  'a bucket that was exact accepts %j, and keeps the quorums that still fit',
+  (change, expected) => {
+    const { buckets } = open({})
+    buckets.set('b', { conflicts: 'siblings' })
+    expect(buckets.set('b', change)).toMatchObject(expected)
+  },
+)
+
+test('a bucket that was exact refuses a dw above the w of the same change', () => {
+  const { buckets } = open({})
+  buckets.set('b', { exact: false })
+  expect(() => buckets.set('b', { w: 1, dw: 2 })).toThrow('dw must be an integer from 0 to w')
+})
