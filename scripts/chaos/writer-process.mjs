@@ -37,18 +37,21 @@ const cluster = await Cluster.open({
 })
 const siblings = cluster.bucket('chaos', bucket)
 
-/** Gives the odd keys to a last-write-wins bucket, because a run stores only such copies in its own loop. */
-function twoBuckets() {
-  const buckets = [siblings, cluster.bucket('latest', { ...bucket, conflicts: 'last-write-wins' })]
-  const bucketOf = (name) => buckets[Number(name.slice(1)) % 2]
+/** Spreads the keys over all three modes. A run stores only last-write-wins copies in its own loop. */
+function allModes() {
+  const exact = cluster.bucket('exact', { exact: true, durability: bucket?.durability })
+  const buckets = [siblings, cluster.bucket('latest', { ...bucket, conflicts: 'last-write-wins' }), exact]
+  const bucketOf = (name) => buckets[Number(name.slice(1)) % buckets.length]
   return {
-    put: (name, ...rest) => bucketOf(name).put(name, ...rest),
+    // An exact bucket would refuse the old context if a failed attempt took effect.
+    put: (name, value, { context, ...given }) =>
+      bucketOf(name).put(name, value, bucketOf(name) === exact ? given : { ...given, context }),
     get: (name, given) => bucketOf(name).get(name, given),
     getMany: (names, given) => Promise.all(names.map((name) => bucketOf(name).get(name, given))),
   }
 }
 
-const load = new Load(withRuns ? twoBuckets() : siblings, keys, { errors, note })
+const load = new Load(withRuns ? allModes() : siblings, keys, { errors, note })
 for (const line of existsSync(notes) ? readFileSync(notes, 'latin1').split('\n') : []) {
   const [name, number] = line.split(' ')
   const key = load.keys[Number(name.slice(1))]
