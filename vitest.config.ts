@@ -27,17 +27,22 @@ const retry = isCi ? 2 : 0
 const fromBuild = (test: object, ...setup: string[]) => ({
   extends: true as const,
   test: {
-    server: { deps: { external: [/\/dist\//] } },
+    server: { deps: { external: [/\/dist\//, /\/build\/simulation\//] } },
     globalSetup: ['./test/support/build.ts', ...setup],
     ...test,
   },
 })
 
-const source = fileURLToPath(new URL('src', import.meta.url)).replaceAll('\\', '/')
-/** Defines a project whose imports of dist/ lead to src/ instead. */
+const root = fileURLToPath(new URL('.', import.meta.url)).replaceAll('\\', '/')
+/** Defines a project whose imports of dist/ and build/ lead to src/ and test/ instead. */
 const fromSource = (test: object) => ({
   extends: true as const,
-  resolve: { alias: [{ find: /^(?:\.\.\/)+dist\/(.*)\.js(\?.*)?$/, replacement: `${source}/$1.ts$2` }] },
+  resolve: {
+    alias: [
+      { find: /^(?:\.\.\/)+dist\/(.*)\.js(\?.*)?$/, replacement: `${root}src/$1.ts$2` },
+      { find: /^(?:\.\.\/)+build\/(simulation\/.*)\.js$/, replacement: `${root}test/$1.ts` },
+    ],
+  },
   test,
 })
 

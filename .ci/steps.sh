@@ -93,7 +93,7 @@ step_long() {
 step_simulated() { simulations simulated; }
 
 # `simulate FIRST COUNT OPTION...`
-simulate() { on_node_24 node dist/cli/main.js sim --seeds "$1..$(($1 + $2 - 1))" --jobs "$(nproc)" "${@:3}"; }
+simulate() { on_node_24 npm run --silent sim -- --seeds "$1..$(($1 + $2 - 1))" --jobs "$(nproc)" "${@:3}"; }
 
 step_seeds() {
   local first

@@ -1,5 +1,5 @@
 // What the transaction protocol needs from its surroundings. The client (client/transactions/) and the
-// simulator (lab/sim/transactions/) each provide it, and run the same protocol code.
+// simulator (test/simulation/transactions/) each provide it, and run the same protocol code.
 //
 //     exact-keys.ts    reads and conditional writes of single keys, on which everything else is built
 //     transaction.ts   one call of `update`: its attempts, and its turn among other writers (start here)

@@ -1,6 +1,6 @@
 // The settings for a home that lives in the holder's memory, and is lost when the holder exits.
 
-import { SimulatedHome } from '../../dist/lab/sim/home/simulated-home.js'
+import { SimulatedHome } from '../../build/simulation/home/simulated-home.js'
 
 const clock = {
   now: () => performance.now(),

@@ -2,9 +2,9 @@
 // and are replaced by empty ones. The crashed directories return at the end, when no running host
 // has the purged entries. Some hosts write no `lastExpiry`, like earlier releases.
 
+import { drawHomeFaults } from '../../build/simulation/home/simulated-home.js'
 import { randomBelow, seededRandom } from '../../dist/base/random.js'
 import { liveSiblings } from '../../dist/core/versions/read.js'
-import { drawHomeFaults } from '../../dist/lab/sim/home/simulated-home.js'
 import type { HomedKey } from '../../dist/replication/home.js'
 import { epoch, type Host } from './host.js'
 import { hour, Scenario } from './scripted-scenario.js'

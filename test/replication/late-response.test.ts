@@ -1,7 +1,7 @@
 // Tests a response to a put that arrives after the watch has delivered a later entry for the same key.
 
 import { expect, it } from 'vitest'
-import type { Stored } from '../../dist/lab/sim/home/simulated-home.js'
+import type { Stored } from '../../build/simulation/home/simulated-home.js'
 import { homeKeyOf } from '../../dist/replication/entry.js'
 import type { Home, HomeKey, Revision } from '../../dist/replication/home.js'
 import { put, Scenario } from './scripted-scenario.js'

@@ -1,7 +1,7 @@
 // Hosts restore the entries that their home has lost through a rollback, a failover or corruption.
 
 import { describe, expect, it } from 'vitest'
-import { SimulatedHome } from '../../dist/lab/sim/home/simulated-home.js'
+import { SimulatedHome } from '../../build/simulation/home/simulated-home.js'
 import type { Host } from './host.js'
 import { at, put, Scenario } from './scripted-scenario.js'
 

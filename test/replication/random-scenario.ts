@@ -2,9 +2,9 @@
 // while the home misbehaves. All faults are then healed and the final state is checked: no durable write is
 // lost, all hosts agree with the home, and no deleted value is resurrected.
 
+import { drawHomeFaults, noHomeFaults, SimulatedHome } from '../../build/simulation/home/simulated-home.js'
 import { randomBelow, seededRandom } from '../../dist/base/random.js'
 import type { Conflicts, Dot, StoredObject } from '../../dist/core/versions/object.js'
-import { drawHomeFaults, noHomeFaults, SimulatedHome } from '../../dist/lab/sim/home/simulated-home.js'
 import { readEntry } from '../../dist/replication/entry.js'
 import type { HomedKey } from '../../dist/replication/home.js'
 import { parseHostText } from '../../dist/replication/record.js'

@@ -1,7 +1,7 @@
 // Tests the replicator in scripted scenarios. The home behaves correctly unless a scenario says otherwise.
 
 import { describe, expect, it } from 'vitest'
-import { SimulatedHome } from '../../dist/lab/sim/home/simulated-home.js'
+import { SimulatedHome } from '../../build/simulation/home/simulated-home.js'
 import type { Host } from './host.js'
 import { at, day, hour, put, Scenario } from './scripted-scenario.js'
 

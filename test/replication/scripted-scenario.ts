@@ -1,8 +1,8 @@
 // Sets up hosts with one home in virtual time, for tests with a scripted scenario.
 
+import { SimulatedHome } from '../../build/simulation/home/simulated-home.js'
 import { seededRandom } from '../../dist/base/random.js'
 import type { Conflicts, StoredObject } from '../../dist/core/versions/object.js'
-import { SimulatedHome } from '../../dist/lab/sim/home/simulated-home.js'
 import { readEntry } from '../../dist/replication/entry.js'
 import type { Home, HomedKey } from '../../dist/replication/home.js'
 import { epoch, Host } from './host.js'

@@ -2,8 +2,8 @@
 // with.
 
 import { describe, expect, it } from 'vitest'
+import { noHomeFaults, SimulatedHome } from '../../build/simulation/home/simulated-home.js'
 import { seededRandom } from '../../dist/base/random.js'
-import { noHomeFaults, SimulatedHome } from '../../dist/lab/sim/home/simulated-home.js'
 import { describeHome } from './contract.js'
 import { VirtualTime } from './virtual-time.js'
 

@@ -1,5 +1,5 @@
-// Runs once for each project that loads dist/ (vitest.config.ts). The build does nothing when no source has
-// changed.
+// Runs once for each project that loads dist/ (vitest.config.ts). It builds the package and the
+// simulators, unless no source has changed.
 
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import type { TestProject } from 'vitest/node'
 
 export default function build(project: TestProject): () => void {
-  execFileSync(process.execPath, ['scripts/build.mjs'], { stdio: 'inherit' })
+  execFileSync(process.execPath, ['scripts/build-simulation.mjs'], { stdio: 'inherit' })
   const folder = mkdtempSync(join(tmpdir(), 'ringspun-code-'))
   project.provide('codeFolder', folder)
   return () => rmSync(folder, { recursive: true, force: true })

@@ -133,7 +133,7 @@ export function nameOf(node: unknown): string | undefined {
 /** Resolves a relative import to its source file: `./heap.js` in src/base/crc.ts is src/base/heap.ts. */
 export function resolveImport(source: Source, from: string): string {
   const path = slashed(normalize(join(dirname(source.path), from)))
-  return path.replace(/\.js$/, '.ts')
+  return path.replace(/^dist\//, 'src/').replace(/\.js$/, '.ts')
 }
 
 export interface FunctionFound {

@@ -46,8 +46,11 @@ import {
   visit,
 } from './sources.js'
 
-const src = filesOf(['src'], ['.ts']).map(sourceOf)
-const others = filesOf(['test', 'bench', 'scripts', 'examples'], ['.ts', '.mjs']).map(sourceOf)
+/** The developers' simulators follow the rules of the source. */
+const src = filesOf(['src', 'test/simulation'], ['.ts']).map(sourceOf)
+const others = filesOf(['test', 'bench', 'scripts', 'examples'], ['.ts', '.mjs'])
+  .map(sourceOf)
+  .filter((source) => !src.includes(source))
 const everything = [...src, ...others]
 const pure = src.filter(({ path }) => isPure(path))
 
@@ -438,7 +441,7 @@ function pascal(kebab: string): string {
 }
 
 describe('single sources of truth', () => {
-  const texts = src.filter(({ path }) => path !== 'src/base/errors.ts' && path !== 'src/base/limits.ts')
+  const texts = src.filter(({ path }) => /^src\/(?!base\/(errors|limits)\.ts)/.test(path))
 
   it('one file allocates shared memory', () => {
     const faults: string[] = []

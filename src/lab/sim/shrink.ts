@@ -57,8 +57,8 @@ export function* reductions(all: readonly number[]): Generator<readonly number[]
 }
 
 /** Returns the command that reproduces a run. */
-export function commandOf(seed: number, options: PlanOptions): string {
-  const words = [`ringspun sim --seeds ${seed}`]
+export function commandOf(seed: number, options: PlanOptions, program = 'ringspun sim'): string {
+  const words = [`${program} --seeds ${seed}`]
   if (options.nodes !== undefined) words.push(`--nodes ${options.nodes}`)
   if (options.copies !== undefined) words.push(`--copies ${options.copies}`)
   if (options.seconds !== undefined) words.push(`--seconds ${options.seconds}`)

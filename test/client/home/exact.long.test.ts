@@ -2,9 +2,9 @@
 
 import { once } from 'node:events'
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { noHomeFaults, SimulatedHome } from '../../../build/simulation/home/simulated-home.js'
 import { seededRandom } from '../../../dist/base/random.js'
 import { Cluster, type Home } from '../../../dist/index.js'
-import { noHomeFaults, SimulatedHome } from '../../../dist/lab/sim/home/simulated-home.js'
 import { metricsOf } from '../../../dist/monitor/monitor.js'
 import { homeKeyOf } from '../../../dist/replication/entry.js'
 import { directory, startHome } from './hosts.js'

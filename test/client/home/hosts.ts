@@ -1,8 +1,8 @@
 // Creates hosts that share buckets through an in-memory home. Each host is a cluster with its own data
 // directory.
 
+import { SimulatedHome } from '../../../build/simulation/home/simulated-home.js'
 import { type Bucket, Cluster, type ClusterOptions, type HomeSettings } from '../../../dist/index.js'
-import { SimulatedHome } from '../../../dist/lab/sim/home/simulated-home.js'
 import { quick, until } from '../../runtime/threads/cluster-helpers.js'
 import { atEndOfFile, folderOfFile } from '../../support/end-of-file.js'
 import { placement } from '../../support/placement.js'

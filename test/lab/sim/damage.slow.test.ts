@@ -1,8 +1,8 @@
 // The damage simulation: no seed ends in a silent loss, and its oracle notices a broken rule of repair.
 
 import { afterEach, expect, it, vi } from 'vitest'
+import { runDamage } from '../../../build/simulation/damage/run-damage.js'
 import { SimRepairs } from '../../../dist/lab/sim/damage/repairs.js'
-import { runDamage } from '../../../dist/lab/sim/damage/run-damage.js'
 import { RowCopy } from '../../../dist/runtime/repair/copy-rows.js'
 import { RepairLedger } from '../../../dist/runtime/repair/ledger.js'
 import { Vnodes } from '../../../dist/runtime/vnodes.js'

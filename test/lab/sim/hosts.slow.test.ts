@@ -2,8 +2,8 @@
 // are wrong.
 
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { type HostsPlanOptions, hostsPlanOf } from '../../../dist/lab/sim/hosts/plan.js'
-import { type HostsOutcome, runHosts } from '../../../dist/lab/sim/hosts/run-hosts.js'
+import { type HostsPlanOptions, hostsPlanOf } from '../../../build/simulation/hosts/plan.js'
+import { type HostsOutcome, runHosts } from '../../../build/simulation/hosts/run-hosts.js'
 import { Homes } from '../../../dist/runtime/shared/homes.js'
 import { seeds } from '../../support/runs.js'
 

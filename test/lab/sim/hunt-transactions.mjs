@@ -1,6 +1,7 @@
 // Runs seeds of the transaction simulation in a copy of the build, with one planted bug at a time, until a
 // check detects the bug. It runs in a worker thread, so the planted modules end with it.
 
+import { cpSync } from 'node:fs'
 import { join } from 'node:path'
 import { setImmediate as settle } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
@@ -12,8 +13,11 @@ const { folder, seeds } = workerData
 
 const dist = copyBuild(folder)
 await plant(dist, new URL('./planted/transactions.mjs', import.meta.url).href)
+// This copy of the simulators imports the patched dist/ beside it.
+const simulation = join(folder, 'build/simulation')
+cpSync(new URL('../../../build/simulation', import.meta.url), simulation, { recursive: true })
 const { runTransactions } = await import(
-  pathToFileURL(join(dist, 'lab/sim/transactions/run-transactions.js')).href
+  pathToFileURL(join(simulation, 'transactions/run-transactions.js')).href
 )
 
 /** The faults of clients are enough to expose these bugs, and runs without others are much shorter. */

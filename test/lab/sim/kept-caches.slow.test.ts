@@ -1,7 +1,7 @@
 // Runs the simulation of kept caches, and checks that it detects faults in their limits on disk.
 
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { runKeptCaches } from '../../../dist/lab/sim/kept-caches.js'
+import { runKeptCaches } from '../../../build/simulation/kept-caches.js'
 import { CacheDisk } from '../../../dist/runtime/cache-disk/cache-disk.js'
 import { CacheSweep } from '../../../dist/runtime/cache-disk/cache-sweep.js'
 import { CacheUsage } from '../../../dist/runtime/cache-disk/cache-usage.js'

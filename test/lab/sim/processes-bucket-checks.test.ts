@@ -2,13 +2,13 @@
 // that break a guarantee.
 
 import { describe, expect, it } from 'vitest'
-import { History } from '../../../dist/lab/sim/processes/history.js'
+import { History } from '../../../build/simulation/processes/history.js'
 import {
   checkExpiry,
   checkReports,
   expiriesOf,
-} from '../../../dist/lab/sim/processes/workloads/bucket-checks.js'
-import { anyValue, checkRegister } from '../../../dist/lab/sim/processes/workloads/register.js'
+} from '../../../build/simulation/processes/workloads/bucket-checks.js'
+import { anyValue, checkRegister } from '../../../build/simulation/processes/workloads/register.js'
 
 const [ann, bob] = [{}, {}]
 

@@ -2,13 +2,13 @@
 // guarantee. processes-checks.test.ts covers the order of plain reads and writes.
 
 import { describe, expect, it } from 'vitest'
-import { History } from '../../../dist/lab/sim/processes/history.js'
-import { createFacts, loaderFailure } from '../../../dist/lab/sim/processes/workloads/cache/facts.js'
-import { KeyLayout } from '../../../dist/lab/sim/processes/workloads/cache/key-layout.js'
-import { oversizedBytes } from '../../../dist/lab/sim/processes/workloads/cache/recorder.js'
-import { SimulatedTier } from '../../../dist/lab/sim/processes/workloads/cache/simulated-tier.js'
-import { checkCache } from '../../../dist/lab/sim/processes/workloads/cache-checks.js'
-import { createValue } from '../../../dist/lab/sim/processes/workloads/workload.js'
+import { History } from '../../../build/simulation/processes/history.js'
+import { createFacts, loaderFailure } from '../../../build/simulation/processes/workloads/cache/facts.js'
+import { KeyLayout } from '../../../build/simulation/processes/workloads/cache/key-layout.js'
+import { oversizedBytes } from '../../../build/simulation/processes/workloads/cache/recorder.js'
+import { SimulatedTier } from '../../../build/simulation/processes/workloads/cache/simulated-tier.js'
+import { checkCache } from '../../../build/simulation/processes/workloads/cache-checks.js'
+import { createValue } from '../../../build/simulation/processes/workloads/workload.js'
 
 const key = 'key-0'
 const [ann, bob] = [0, 1].map(() => ({ thread: {} }))

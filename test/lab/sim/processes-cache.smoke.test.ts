@@ -1,7 +1,7 @@
 // Seeds in which the simulation of processes finds a fault of the caches of version 0.8.0.
 
 import { describe, expect, it } from 'vitest'
-import { runProcesses } from '../../../dist/lab/sim/processes/run-processes.js'
+import { runProcesses } from '../../../build/simulation/processes/run-processes.js'
 
 const pinned = [
   // The sets of a busy key waited ever longer beside a slow tier.
@@ -37,6 +37,6 @@ const pinned = [
 describe.runIf(process.platform === 'linux')('a simulated cache', () => {
   it.each(pinned)('keeps every guarantee in seed %i', async (seed) => {
     const { violations } = await runProcesses(seed)
-    expect(violations, `ringspun sim --processes --seeds ${seed}`).toEqual([])
+    expect(violations, `npm run sim -- --processes --seeds ${seed}`).toEqual([])
   })
 })

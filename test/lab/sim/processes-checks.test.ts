@@ -1,12 +1,12 @@
 // The checks of the simulation of processes accept legal histories, and reject those that break a guarantee.
 
 import { describe, expect, it } from 'vitest'
+import { checkCalls } from '../../../build/simulation/processes/check-calls.js'
+import { History } from '../../../build/simulation/processes/history.js'
+import { createFacts } from '../../../build/simulation/processes/workloads/cache/facts.js'
+import { KeyLayout } from '../../../build/simulation/processes/workloads/cache/key-layout.js'
+import { checkCache } from '../../../build/simulation/processes/workloads/cache-checks.js'
 import { KeyFences } from '../../../dist/client/cache/store/key-fences.js'
-import { checkCalls } from '../../../dist/lab/sim/processes/check-calls.js'
-import { History } from '../../../dist/lab/sim/processes/history.js'
-import { createFacts } from '../../../dist/lab/sim/processes/workloads/cache/facts.js'
-import { KeyLayout } from '../../../dist/lab/sim/processes/workloads/cache/key-layout.js'
-import { checkCache } from '../../../dist/lab/sim/processes/workloads/cache-checks.js'
 
 const [ann, bob] = [0, 1].map(() => ({ thread: { isDead: false }, leftAt: Number.POSITIVE_INFINITY }))
 

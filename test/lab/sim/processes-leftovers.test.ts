@@ -1,11 +1,11 @@
 // The checks of what calls leave behind, on a simulated thread that runs a small stand-in for the library.
 
 import { describe, expect, it } from 'vitest'
-import { History } from '../../../dist/lab/sim/processes/history.js'
-import { idleMs, watchLeftovers } from '../../../dist/lab/sim/processes/leftovers.js'
-import { globalsOfLibrary } from '../../../dist/lab/sim/processes/system/environment.js'
-import { System } from '../../../dist/lab/sim/processes/system/system.js'
-import { createValue } from '../../../dist/lab/sim/processes/workloads/workload.js'
+import { History } from '../../../build/simulation/processes/history.js'
+import { idleMs, watchLeftovers } from '../../../build/simulation/processes/leftovers.js'
+import { globalsOfLibrary } from '../../../build/simulation/processes/system/environment.js'
+import { System } from '../../../build/simulation/processes/system/system.js'
+import { createValue } from '../../../build/simulation/processes/workloads/workload.js'
 
 class Backlog {
   constructor(readonly items) {}

@@ -4,9 +4,9 @@
 
 import { fileURLToPath } from 'node:url'
 import { afterEach, expect, it, vi } from 'vitest'
-import { planOf, type Selection } from '../../../dist/lab/sim/processes/plan.js'
-import { runProcesses } from '../../../dist/lab/sim/processes/run-processes.js'
-import { loadProgram } from '../../../dist/lab/sim/processes/system/load-program.js'
+import { planOf, type Selection } from '../../../build/simulation/processes/plan.js'
+import { runProcesses } from '../../../build/simulation/processes/run-processes.js'
+import { loadProgram } from '../../../build/simulation/processes/system/load-program.js'
 import { publicMethods } from '../../docs/public-methods.js'
 
 const nemesis = 'The nemesis calls it on the object of the owning thread, which a shared cluster hides.'

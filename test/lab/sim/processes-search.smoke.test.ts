@@ -3,13 +3,16 @@
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
-import { knownFaults } from '../../../dist/lab/sim/processes/known-faults.js'
-import { runProcesses } from '../../../dist/lab/sim/processes/run-processes.js'
+import { knownFaults } from '../../../build/simulation/processes/known-faults.js'
+import { runProcesses } from '../../../build/simulation/processes/run-processes.js'
 
 const root = fileURLToPath(new URL('../../..', import.meta.url))
 
 function sim(...args: string[]) {
-  return spawnSync(process.execPath, ['dist/cli/main.js', 'sim', ...args], { cwd: root, encoding: 'utf8' })
+  return spawnSync(process.execPath, ['build/simulation/cli/main.js', ...args], {
+    cwd: root,
+    encoding: 'utf8',
+  })
 }
 
 describe.runIf(process.platform === 'linux')('a search with the simulation of processes', () => {

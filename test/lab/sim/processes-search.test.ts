@@ -2,14 +2,14 @@
 // conditions, and the comparison of two builds.
 
 import { describe, expect, it } from 'vitest'
+import { renderSearch, searchReportOf } from '../../../build/simulation/cli/search.js'
+import { countCallConditions } from '../../../build/simulation/processes/call-conditions.js'
+import { compare, figuresOf } from '../../../build/simulation/processes/compare.js'
+import { conditionsOf, declareConditions } from '../../../build/simulation/processes/conditions.js'
+import { History } from '../../../build/simulation/processes/history.js'
+import { knownFaultsOf } from '../../../build/simulation/processes/known-faults.js'
+import { Violations } from '../../../build/simulation/processes/violations.js'
 import { seededRandom } from '../../../dist/base/random.js'
-import { renderSearch, searchReportOf } from '../../../dist/cli/lab/sim-search.js'
-import { countCallConditions } from '../../../dist/lab/sim/processes/call-conditions.js'
-import { compare, figuresOf } from '../../../dist/lab/sim/processes/compare.js'
-import { conditionsOf, declareConditions } from '../../../dist/lab/sim/processes/conditions.js'
-import { History } from '../../../dist/lab/sim/processes/history.js'
-import { knownFaultsOf } from '../../../dist/lab/sim/processes/known-faults.js'
-import { Violations } from '../../../dist/lab/sim/processes/violations.js'
 
 function call(name, more = {}) {
   const client = { thread: { name: 'socket-101' }, usesSocket: true, leftAt: Number.POSITIVE_INFINITY }

@@ -1,9 +1,9 @@
-// Runs the real client in several simulated processes. `ringspun sim --processes` runs any other seeds, and
+// Runs the real client in several simulated processes. `npm run sim -- --processes` runs any other seeds, and
 // `--seeds N --shrink` shows why one fails.
 
 import { describe, expect, it } from 'vitest'
-import { faultKinds, habits, loads, planOf, workloadNames } from '../../../dist/lab/sim/processes/plan.js'
-import { runProcesses } from '../../../dist/lab/sim/processes/run-processes.js'
+import { faultKinds, habits, loads, planOf, workloadNames } from '../../../build/simulation/processes/plan.js'
+import { runProcesses } from '../../../build/simulation/processes/run-processes.js'
 
 /** Cheap seeds that together have every workload, every habit, every load and every kind of fault. */
 const seeds = [
@@ -78,7 +78,7 @@ const pinned = [
 describe.runIf(process.platform === 'linux')('the simulation of processes', () => {
   it.each([...seeds, ...pinned])('seed %i keeps every guarantee', async (seed) => {
     const { violations, outcomes } = await runProcesses(seed)
-    expect(violations, `ringspun sim --processes --seeds ${seed}`).toEqual([])
+    expect(violations, `npm run sim -- --processes --seeds ${seed}`).toEqual([])
     expect(outcomes.ok).toBeGreaterThan(50)
   })
 

@@ -1,9 +1,9 @@
 // A simulated world with the product's catalog, in which a test changes the properties of one bucket.
 
+import { WaitingTimeline } from '../../../build/simulation/hosts/waiting-timeline.js'
+import { SimCatalog } from '../../../build/simulation/ring-changes/catalog.js'
 import type { BucketProperties } from '../../../dist/client/api/api.js'
 import { type SimRequest, simBucket } from '../../../dist/lab/sim/client.js'
-import { WaitingTimeline } from '../../../dist/lab/sim/hosts/waiting-timeline.js'
-import { SimCatalog } from '../../../dist/lab/sim/ring-changes/catalog.js'
 import type { WorldOptions } from '../../../dist/lab/sim/world-options.js'
 import { startWorld } from './helpers.js'
 

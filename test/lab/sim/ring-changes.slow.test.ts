@@ -1,7 +1,7 @@
 // The simulation of ring changes passes, and its checks notice when the nodes disagree on who holds a key.
 
 import { afterEach, expect, it, vi } from 'vitest'
-import { runRingChanges } from '../../../dist/lab/sim/ring-changes/run-ring-changes.js'
+import { runRingChanges } from '../../../build/simulation/ring-changes/run-ring-changes.js'
 import { FrontDrain } from '../../../dist/runtime/front/drain.js'
 import { NodeObjects } from '../../../dist/runtime/node-objects.js'
 import { seeds } from '../../support/runs.js'

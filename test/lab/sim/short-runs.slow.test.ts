@@ -1,7 +1,7 @@
 // The simulation of short runs: shutdowns reap overdue objects, and the checks notice when a rule is broken.
 
 import { afterEach, expect, it, vi } from 'vitest'
-import { runShortRuns } from '../../../dist/lab/sim/short-runs.js'
+import { runShortRuns } from '../../../build/simulation/short-runs.js'
 import { NodeCleanup } from '../../../dist/runtime/shutdown/node-cleanup.js'
 import { Overdue } from '../../../dist/runtime/shutdown/overdue.js'
 import { NodeTurn } from '../../../dist/runtime/turn.js'

@@ -2,8 +2,8 @@
 
 import { setImmediate as settle } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
-import { type Call, checkHistory } from '../../../dist/lab/sim/transactions/history.js'
-import { runTransactions } from '../../../dist/lab/sim/transactions/run-transactions.js'
+import { type Call, checkHistory } from '../../../build/simulation/transactions/history.js'
+import { runTransactions } from '../../../build/simulation/transactions/run-transactions.js'
 import { seeds } from '../../support/runs.js'
 
 describe('transactions', () => {

@@ -2,8 +2,8 @@
 // and how calls fail during an outage.
 
 import { expect, it, vi } from 'vitest'
+import { drawHomeFaults } from '../../../build/simulation/home/simulated-home.js'
 import { seededRandom } from '../../../dist/base/random.js'
-import { drawHomeFaults } from '../../../dist/lab/sim/home/simulated-home.js'
 import type { LocalCopies } from '../../../dist/replication/home.js'
 import type { ReplicatorOptions } from '../../../dist/replication/parts.js'
 import type { HostRecord } from '../../../dist/replication/record.js'

@@ -1,5 +1,6 @@
 // A real decider and replicator with copies in memory, for tests in virtual time.
 
+import { SimulatedHome } from '../../../build/simulation/home/simulated-home.js'
 import { errorTable } from '../../../dist/base/errors.js'
 import type { Random } from '../../../dist/base/random.js'
 import type { ExactRequest, ExactResponse } from '../../../dist/client/home/exact/route.js'
@@ -7,7 +8,6 @@ import { decodeResult, encodeOperation, operation } from '../../../dist/core/crd
 import { latestOf, merge } from '../../../dist/core/versions/merge.js'
 import type { StoredObject } from '../../../dist/core/versions/object.js'
 import { contextOf } from '../../../dist/core/versions/read.js'
-import { SimulatedHome } from '../../../dist/lab/sim/home/simulated-home.js'
 import { HomeDecider } from '../../../dist/owner/home/exact/decider.js'
 import { objectOf } from '../../../dist/owner/home/exact/entries.js'
 import { outcomeOf } from '../../../dist/owner/home/exact/outcome.js'

@@ -2,8 +2,8 @@
 // The home loses responses, serves stale gets, refuses puts that it has stored, and is emptied once.
 
 import { expect, it } from 'vitest'
+import { drawHomeFaults } from '../../../build/simulation/home/simulated-home.js'
 import { seededRandom } from '../../../dist/base/random.js'
-import { drawHomeFaults } from '../../../dist/lab/sim/home/simulated-home.js'
 import { freshSeeds } from '../../support/rotation.js'
 import { seeds } from '../../support/runs.js'
 import { startHome, startHost } from './simulated-host.js'

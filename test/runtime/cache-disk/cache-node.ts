@@ -1,6 +1,6 @@
 // A simulated node with a kept cache, for the tests of its limits on disk.
 
-import { cacheBytesOf, SimCacheDisks } from '../../../dist/lab/sim/cache-disks.js'
+import { cacheBytesOf, SimCacheDisks } from '../../../build/simulation/cache-disks.js'
 import { type SimRequest, type SimWrite, textsOf } from '../../../dist/lab/sim/client.js'
 import { FaultyDisk, noDiskFaults } from '../../../dist/lab/sim/disk.js'
 import { World } from '../../../dist/lab/sim/world.js'
