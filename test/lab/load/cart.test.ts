@@ -21,7 +21,7 @@ async function cartOf(parameters: Record<string, number>, keys = 100): Promise<W
   return (workloads['cart'] as WorkloadKind).make(run)
 }
 
-type Update = Operation & { type: 'update' }
+type Update = Operation & { type: 'get-put' }
 
 describe('carts', () => {
   const word = fc.nat({ max: 30 })

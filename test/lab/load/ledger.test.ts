@@ -331,7 +331,7 @@ async function lostBy(drops, connect = connectionTo) {
             if (type < 0.4) return { type: 'get', key }
             // Never delete key42: if a delete were its last write, nothing would be missing.
             if (type < 0.5 && key !== 'key42') return { type: 'delete', key }
-            return type < 0.9 ? { type: 'put', key, value } : { type: 'update', key, change: () => value }
+            return type < 0.9 ? { type: 'put', key, value } : { type: 'get-put', key, change: () => value }
           },
         }),
         connect: async () => connect(store, drops),
@@ -375,7 +375,7 @@ describe('a run', () => {
     expect(await lostBy(() => false, stale)).toMatchObject({ keys: 100, lost: 0, uncertain: 0 })
   })
 
-  it('counts an update that a concurrent writer has overwritten', async () => {
+  it('counts a get-put that a concurrent writer has overwritten', async () => {
     const settings = checkLoadOptions({ target: 'empty:', seed: 3, keys: 1, inFlight: 4 }).client
     const memory = createLedgerMemory(1, 128)
     const store = new Map()
@@ -388,7 +388,12 @@ describe('a run', () => {
         draw: () => {
           if (number === 200) return { type: 'get', key: 'all' }
           const own = `${++number};`
-          return { type: 'update', key: 'all', own, change: ([value]) => Buffer.from(`${value ?? ''}${own}`) }
+          return {
+            type: 'get-put',
+            key: 'all',
+            own,
+            change: ([value]) => Buffer.from(`${value ?? ''}${own}`),
+          }
         },
         contains: ([value], { own }) => `;${value}`.includes(`;${own}`),
       }),

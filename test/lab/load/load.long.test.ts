@@ -67,7 +67,7 @@ describe('a cluster', () => {
       bucket: { conflicts: 'siblings' },
       draw: () => {
         drawn.push(drawn.length)
-        return { type: 'update', key: 'one', change: (values) => Buffer.from(`after ${values.length}`) }
+        return { type: 'get-put', key: 'one', change: (values) => Buffer.from(`after ${values.length}`) }
       },
     }
     const report = await runLoad({

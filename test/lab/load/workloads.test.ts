@@ -49,9 +49,9 @@ describe.each(Object.keys(workloads))('%s', (name) => {
     const drawnWith = async (keys: string) =>
       drawn(await make(name, { ...quiet, reads: 0.25, keys, exponent: 3, size: '300:3/400..410' }), 3000)
     const [even, skewed] = [await drawnWith('uniform'), await drawnWith('zipf')]
-    expect(shareOf(even, ({ type }) => type === 'put' || type === 'update')).toBeCloseTo(0.75, 1)
+    expect(shareOf(even, ({ type }) => type === 'put' || type === 'get-put')).toBeCloseTo(0.75, 1)
     const sizes = even.flatMap((each) =>
-      each.type === 'put' ? each.value.length : each.type === 'update' ? each.change([]).length : [],
+      each.type === 'put' ? each.value.length : each.type === 'get-put' ? each.change([]).length : [],
     )
     expect(sizes.filter((size) => size === 300).length / sizes.length).toBeCloseTo(0.75, 1)
     expect([new Set(sizes).size, Math.max(...sizes)]).toEqual([12, 410])
@@ -76,7 +76,7 @@ it('a seed gives the same operations however late the responses are, except in c
       const operation = workload.draw({ elapsedMs: i, durationMs: 3000 })
       if (waiting.push(operation) > open) {
         const first = waiting.shift() as Operation
-        if (first.type === 'update') first.change([])
+        if (first.type === 'get-put') first.change([])
         workload.ended?.(first)
       }
       return `${operation.type} ${keyOf(operation)}`
@@ -148,9 +148,9 @@ describe('YCSB', () => {
 
   it('F replaces what it has read', async () => {
     const operations = drawn(await make('ycsb-f', { size: 64 }), 10_000)
-    expect(shareOf(operations, ({ type }) => type === 'update')).toBeCloseTo(0.5, 1)
-    const update = operations.find(({ type }) => type === 'update')
-    if (update?.type === 'update') expect(update.change([]).length).toBe(64)
+    expect(shareOf(operations, ({ type }) => type === 'get-put')).toBeCloseTo(0.5, 1)
+    const update = operations.find(({ type }) => type === 'get-put')
+    if (update?.type === 'get-put') expect(update.change([]).length).toBe(64)
   })
 })
 
