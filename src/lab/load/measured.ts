@@ -9,7 +9,7 @@ import { addPayload, type Payload } from './payload.js'
 import type { Operation } from './workload.js'
 
 export type Kind = Operation['type']
-export const kinds: readonly Kind[] = ['get', 'put', 'update', 'delete', 'fill', 'scan']
+export const kinds: readonly Kind[] = ['get', 'put', 'update', 'get-put', 'delete', 'fill', 'scan']
 
 /** The histogram range in nanoseconds. The resolution is at best 16 ns; latencies are capped at one hour. */
 const nanosMin = 16

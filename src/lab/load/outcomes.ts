@@ -7,7 +7,7 @@ import { type Kind, latenciesOf, type Measured, mergeInto, newHistogram } from '
 import type { LoadReport, Outcome, Row } from './report.js'
 
 export const outcomes: readonly Outcome[] = ['hit', 'miss', 'write']
-const writeKinds: readonly Kind[] = ['put', 'update', 'delete']
+const writeKinds: readonly Kind[] = ['put', 'update', 'get-put', 'delete']
 
 type Histograms = Readonly<Record<string, RecordableHistogram>>
 

@@ -13,6 +13,7 @@ import type { WriteSample } from './ledger/write-sample.js'
 import type { OutageMeter } from './outages.js'
 import { countLookup, countRecord, countReply, newPayload, resetPayload } from './payload.js'
 import { type Connection, type Found, failureOf, type Loaded, type Scanned } from './targets/connection.js'
+import { forward } from './targets/in-process.js'
 import { asWorkloadError, Command, type Operation, workloadError } from './workload.js'
 
 /** The parts that all slots of a client share. */
@@ -96,7 +97,7 @@ export class Slot implements Receiver<unknown> {
       countRecord(this.payload, found.values)
       countLookup(this.payload)
       ledger?.endRead(ticket, key, found.values, this.ended)
-      if (operation.type === 'update') {
+      if (operation.type === 'get-put') {
         this.writeAfterRead(operation, found)
         return
       }
@@ -139,6 +140,7 @@ export class Slot implements Receiver<unknown> {
     const { key } = operation
     this.key = key
     if (operation.type === 'put') this.put(operation.value, operation.ttl, undefined)
+    else if (operation.type === 'update') forward(this.update(operation), this)
     else if (operation.type === 'delete') {
       ledger?.startDelete(this.ticket, key, now())
       this.request = 'write'
@@ -192,7 +194,7 @@ export class Slot implements Receiver<unknown> {
     const marked = ledger?.startPut(this.ticket, this.key, value, expiry, now()) ?? value
     this.request = 'write'
     this.payload.bytesWritten = value.length
-    // The write of a fill or an update continues an operation that has already been sent.
+    // The write of a fill or a get-put continues an operation that has already been sent.
     if ((this.operation as Operation).type === 'put') this.sent = now()
     connection.put(this.key, marked, ttl, context, this)
   }
@@ -217,22 +219,49 @@ export class Slot implements Receiver<unknown> {
     }
   }
 
+  /** Each call of `change` is a write for the ledger. Only the input of the last call was really read. */
+  private async update(operation: Update): Promise<void> {
+    const { connection, ledger, sample } = this.session
+    if (connection.update === undefined)
+      throw workloadError('it has updates, but a cache has no atomic update: use the type get-put')
+    const { key, ticket, payload } = this
+    let write = new Ticket()
+    let values: readonly Uint8Array[] = []
+    ledger?.startRead(ticket, key, this.began)
+    this.sent = now()
+    try {
+      await connection.update(key, (current) => {
+        ledger?.endWrite(write, 'refused', now())
+        write = new Ticket()
+        values = current
+        const value = applyChange(operation, current.map(copyOf))
+        payload.bytesWritten = value.length
+        const ttl = connection.properties?.ttl || undefined
+        return copyOf(ledger?.startPut(write, key, value, ttl, now()) ?? value)
+      })
+    } catch (error) {
+      ledger?.cancelRead(ticket)
+      ledger?.endWrite(write, failureOf(error).outcome, now())
+      throw error
+    }
+    ledger?.endRead(ticket, key, values, now())
+    ledger?.endWrite(write, 'acknowledged', now())
+    sample?.add({ key, operation, began: this.began })
+    this.found = { values }
+    countRecord(payload, values)
+    countLookup(payload)
+  }
+
   private scan(entries: number): void {
     this.sent = now()
     const page = this.session.connection.scan(entries)
     if (page === undefined) this.resolve(undefined)
-    else
-      page
-        .then((scanned) => this.readAll(scanned, entries))
-        .then(
-          () => this.resolve(undefined),
-          (error) => this.reject(error),
-        )
+    else forward(this.readAll(page, entries), this)
   }
 
-  private async readAll(scanned: readonly Scanned[], entries: number): Promise<void> {
+  private async readAll(page: Promise<readonly Scanned[]>, entries: number): Promise<void> {
     const reads: Promise<Slot>[] = []
-    for (const { key, values } of scanned) {
+    for (const { key, values } of await page) {
       if (values === undefined) reads.push(performOnce(this.session, { type: 'get', key }))
       else {
         this.session.ledger?.inspect(key, values)
@@ -246,7 +275,9 @@ export class Slot implements Receiver<unknown> {
 }
 
 type Fill = Extract<Operation, { readonly type: 'fill' }>
-type Update = Extract<Operation, { readonly type: 'update' }>
+type Update = Extract<Operation, { readonly change: unknown }>
+
+const copyOf = (value: Uint8Array): Buffer => Buffer.from(value)
 
 /**
  * Calls the workload's `change`. Its errors are wrapped, because Node.js errors have a code and would
@@ -276,6 +307,7 @@ function operationFault(operation: Operation): string | undefined {
     case 'put':
       return keyFault(operation) ?? valueFault(operation.key, operation.value) ?? ttlFault(operation.ttl)
     case 'update':
+    case 'get-put':
       return keyFault(operation) ?? changeFault(operation.change)
     case 'fill':
       return (
@@ -318,5 +350,5 @@ function numberFault(name: string, value: unknown): string | undefined {
 function notAnOperation(drawn: unknown): string {
   const { type } = (drawn ?? {}) as { type?: unknown }
   const got = type === undefined ? describe(drawn) : `type ${describe(type)}`
-  return `draw must return an operation of type get, put, delete, update, fill or scan, got ${got}`
+  return `draw must return an operation of type get, put, delete, update, get-put, fill or scan, got ${got}`
 }

@@ -8,7 +8,7 @@ import type { Kind, Latencies, Percentile, Versions } from './measured.js'
 import type { Payload } from './payload.js'
 import type { ServiceLevelResult } from './service-level.js'
 
-/** What an operation did in a cache. A write is a put, an update or a delete. */
+/** What an operation did in a cache. A write is a put, an update, a get-put or a delete. */
 export type Outcome = 'hit' | 'miss' | 'write'
 
 /** The times of the successful operations with one outcome. */

@@ -16,9 +16,13 @@ export type Operation =
   | { readonly type: 'delete'; readonly key: string }
   /** Reads a page of approximately `entries` entries. */
   | { readonly type: 'scan'; readonly entries: number }
-  /** Reads the key, passes its values to `change`, and writes the result with the context of the read. */
+  /**
+   * Passes the key's values to `change`, and writes the result. An 'update' is `bucket.update`, or on a server
+   * a conditional write, so `change` runs again if another write intervenes. A 'get-put' is a get and an
+   * unconditional put with the context of that get, so it may overwrite a concurrent write.
+   */
   | {
-      readonly type: 'update'
+      readonly type: 'update' | 'get-put'
       readonly key: string
       readonly change: (values: readonly Uint8Array[]) => Uint8Array
     }

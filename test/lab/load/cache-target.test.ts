@@ -22,7 +22,7 @@ import { CacheConnection } from '../../../dist/lab/load/targets/cache-connection
 /** Connects to a single-flight cache. With `isFaulty`, its sets and deletes have no effect. */
 function connect(isFaulty = false) {
   const entries = new Map()
-  const connection = new CacheConnection({
+  const connection = new CacheConnection(undefined, {
     get: async (key) => entries.get(key),
     getOrSet: async (key, load) => entries.get(key) ?? entries.set(key, load()).get(key),
     set: async (key, value) => isFaulty || entries.set(key, value),
@@ -32,7 +32,13 @@ function connect(isFaulty = false) {
   const ledger = new Ledger(table, new Marker(0, 1, true), connection.guarantees)
   const session = { connection, ledger, meter: new OutageMeter({}) }
   const perform = (type: string) =>
-    performOnce(session, { type, key: 'a', value: Buffer.alloc(20), originMs: 1 })
+    performOnce(session, {
+      type,
+      key: 'a',
+      value: Buffer.alloc(20),
+      originMs: 1,
+      change: () => Buffer.alloc(20),
+    })
   return { perform, entries, counts: ledger.counts }
 }
 
@@ -124,3 +130,7 @@ test.each([0, 5])(
     expect(calls).toEqual(originMs === 0 ? ['put'] : [])
   },
 )
+
+test('a cache refuses an update, because it has no atomic one', async () => {
+  await expect(connect().perform('update')).rejects.toThrow('use the type get-put')
+})

@@ -4,6 +4,7 @@
 // value therefore ends with the time at which its loader returned. A call that started earlier was a miss.
 
 import type { Millis } from '../../../base/units.js'
+import type { AttachedCluster } from '../../../client/api/api.js'
 import type { Cache } from '../../../client/cache/api/api.js'
 import type { Receiver } from '../../../redis-client/pipe.js'
 import { now } from '../../../runtime/threads/clock.js'
@@ -32,9 +33,13 @@ export class CacheConnection implements Connection {
   }
 
   constructor(
+    readonly cluster: AttachedCluster,
     private readonly cache: Cache<Buffer>,
-    readonly close: () => Promise<void>,
   ) {}
+
+  close(): Promise<void> {
+    return this.cluster.close()
+  }
 
   get(key: string, receiver: Receiver<Found>): void {
     this.cache.get(key).then(

@@ -29,6 +29,9 @@ export interface Loaded extends Found {
   readonly isHit: boolean
 }
 
+/** Computes a key's new value from its versions, and leaves them unchanged. */
+export type Change = (values: readonly Uint8Array[]) => Uint8Array
+
 /** An entry of a scan. If the target lists only keys, the caller reads the values. */
 export interface Scanned {
   readonly key: string
@@ -71,6 +74,8 @@ export interface Connection {
   readonly stores: boolean
   /** The properties of the bucket, if the target is a ringspun cluster or server. */
   readonly properties?: MeasuredBucket | undefined
+  /** The client's own cluster object, if the target has one. A custom workload's functions receive it. */
+  readonly cluster?: AttachedCluster
   get(key: string, receiver: Receiver<Found>): void
   /** Reads from all replicas. The replicas that respond to a plain `get` may not have the last write. */
   getFromAll?(key: string): Promise<Found>
@@ -92,6 +97,11 @@ export interface Connection {
     receiver: Receiver<unknown>,
   ): void
   delete(key: string, receiver: Receiver<unknown>): void
+  /**
+   * Updates a key atomically, as `bucket.update` does. `change` is called again only if its last result was
+   * not stored. Undefined if the target has no such call.
+   */
+  update?(key: string, change: Change): Promise<unknown>
   /** Sends an arbitrary Redis command. Undefined if the target does not speak the Redis protocol. */
   command?(command: Command, receiver: Receiver<unknown>): void
   /** Reads a page of approximately `entries` entries. */

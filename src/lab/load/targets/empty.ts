@@ -18,6 +18,7 @@ export function connectToEmpty(): Connection {
     get: (_key, receiver) => receiver.resolve(found),
     put: (_key, _value, _ttl, _context, receiver) => receiver.resolve(undefined),
     delete: (_key, receiver) => receiver.resolve(undefined),
+    update: async (_key, change) => change(found.values),
     command: (_command, receiver) => receiver.resolve(undefined),
     scan: () => undefined,
     cleanUp: async () => 0,

@@ -19,6 +19,7 @@ import { now, threadClock } from '../../../runtime/threads/clock.js'
 import { type Action, checkEvents } from '../events.js'
 import { optionError } from '../option-error.js'
 import {
+  type Change,
   type Connection,
   CounterSum,
   type Found,
@@ -79,24 +80,31 @@ export async function connectToCluster(
   const properties = propertiesFor(cluster, wanted)
   const name = bucketNameFor(properties)
   await cluster.setBucket(name, properties)
-  return new ClusterConnection(cluster.bucket<Uint8Array>(name, { codec: 'bytes' }), prefix, () =>
-    isOwn ? cluster.close() : Promise.resolve(),
-  )
+  return new ClusterConnection(cluster, name, prefix, () => (isOwn ? cluster.close() : Promise.resolve()))
 }
 
 class ClusterConnection implements Connection {
   readonly stores = true
   readonly guarantees: Guarantees
   readonly properties: BucketProperties
+  private readonly bucket: Bucket<Uint8Array>
+  /** The same bucket, whose merge function collects a key's siblings so that an update receives them all. */
+  private readonly collecting: Bucket<Uint8Array | Uint8Array[]>
   private cursor: string | undefined
 
   constructor(
-    private readonly bucket: Bucket<Uint8Array>,
+    readonly cluster: AttachedCluster,
+    name: string,
     private readonly prefix: string,
     readonly close: () => Promise<void>,
   ) {
-    this.properties = bucket.properties
-    this.guarantees = guaranteesOf(bucket.properties)
+    this.bucket = cluster.bucket(name, { codec: 'bytes' })
+    this.properties = this.bucket.properties
+    this.guarantees = guaranteesOf(this.properties)
+    this.collecting = cluster.bucket<Uint8Array | Uint8Array[]>(name, {
+      codec: 'bytes',
+      ...(this.guarantees.keepsSiblings && { merge: (a, b) => [a, b].flat() }),
+    })
   }
 
   get(key: string, receiver: Receiver<Found>): void {
@@ -119,7 +127,7 @@ class ClusterConnection implements Connection {
     context: string | undefined,
     receiver: Receiver<unknown>,
   ): void {
-    // An exact bucket would refuse the put after a concurrent write, which the load does not retry.
+    // An exact bucket would refuse the put after a concurrent write, which a get-put does not retry.
     const seen = this.properties.exact ? undefined : context
     const options = ttl === undefined && seen === undefined ? undefined : { ttl, context: seen }
     forward(this.bucket.put(this.prefix + key, value, options), receiver)
@@ -127,6 +135,13 @@ class ClusterConnection implements Connection {
 
   delete(key: string, receiver: Receiver<unknown>): void {
     forward(this.bucket.delete(this.prefix + key), receiver)
+  }
+
+  update(key: string, change: Change): Promise<unknown> {
+    // The ledger expects every write to set the key's expiry anew, as a put does.
+    return this.collecting.update(this.prefix + key, (value = []) => change([value].flat()), {
+      keepExpiry: false,
+    })
   }
 
   async scan(entries: number): Promise<readonly Scanned[]> {

@@ -71,8 +71,7 @@ async function attach({ dir, options, budget }: CacheAddress): Promise<[AnyClust
 }
 
 export async function connectToCache(address: CacheAddress): Promise<Connection> {
-  const [cluster, cache] = await attach(address)
-  return new CacheConnection(cache, () => cluster.close())
+  return new CacheConnection(...(await attach(address)))
 }
 
 /** Starts a holder process that executes events (cache-holder.ts). Its calls fail once it has exited. */

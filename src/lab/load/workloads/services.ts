@@ -25,7 +25,7 @@ const robotCarts = 10
 
 /** An operation that adds one item to a cart. */
 class AddItem {
-  readonly type = 'update'
+  readonly type = 'get-put'
   /** The item as it was last written. Undefined until the first write. */
   item: Item | undefined
   readonly change: (values: readonly Uint8Array[]) => Uint8Array
@@ -93,7 +93,7 @@ function makeCart(
 
   return {
     bucket: { conflicts: 'siblings' },
-    operationTypes: typesOf({ get: reads, update: 1 - reads }),
+    operationTypes: typesOf({ get: reads, 'get-put': 1 - reads }),
     draw() {
       if (reads > 0 && random() < reads) {
         const number = drawUser() * clients + client

@@ -147,7 +147,7 @@ export function makeYcsb(run: WorkloadSettings, standard: Mix, settings: YcsbSet
   return {
     marks: true,
     bucket: { conflicts: 'last-write-wins' },
-    operationTypes: typesOf({ get: read, put: update + inserted, scan, update: modify }),
+    operationTypes: typesOf({ get: read, put: update + inserted, scan, 'get-put': modify }),
     grows: inserted > 0,
     initial: (index) => ({ key: nameOf(index), value: nextValue() }),
     draw() {
@@ -159,7 +159,7 @@ export function makeYcsb(run: WorkloadSettings, standard: Mix, settings: YcsbSet
         case 'scan':
           return { type: 'scan', entries: scanLength() }
         case 'modify':
-          return { type: 'update', key: drawKey(), change: nextValue }
+          return { type: 'get-put', key: drawKey(), change: nextValue }
         default:
           return { type: 'get', key: drawKey() }
       }

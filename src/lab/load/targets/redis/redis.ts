@@ -12,6 +12,7 @@ import { openRouter, type Router } from '../../../../redis-client/router.js'
 import type { MeasuredBucket } from '../../report.js'
 import type { Command } from '../../workload.js'
 import {
+  type Change,
   type Connection,
   type Found,
   type Guarantees,
@@ -20,6 +21,7 @@ import {
   type Scanned,
 } from '../connection.js'
 import { deleteByPrefix, scanPage, WrittenKeys } from './cleanup.js'
+import { ConditionalUpdates } from './conditional-update.js'
 
 const none: Found = { values: [] }
 
@@ -49,10 +51,16 @@ export async function connectToRedis(
       const reply = await pipe.send(['RS.BUCKET', siblingsBucket, 'CONFLICTS', 'siblings'])
       // The protocol cannot list the keys of this bucket.
       const written = new WrittenKeys(['RS.DEL', siblingsBucket])
-      return new SiblingsConnection(router, prefix, propertiesIn(reply), written)
+      return new SiblingsConnection(
+        router,
+        prefix,
+        { name: siblingsBucket, properties: propertiesIn(reply) },
+        written,
+      )
     }
-    const reply = await pipe.send(['RS.BUCKET', address.database === 0 ? 'default' : `@${address.database}`])
-    return new RedisConnection(router, prefix, propertiesIn(reply))
+    const name = address.database === 0 ? 'default' : `@${address.database}`
+    const properties = propertiesIn(await pipe.send(['RS.BUCKET', name]))
+    return new RedisConnection(router, prefix, { name, properties })
   } catch (error) {
     router.close()
     throw error
@@ -95,17 +103,22 @@ class ReadReceiver implements Receiver<Reply> {
 class RedisConnection implements Connection {
   readonly stores = true
   readonly guarantees: Guarantees
+  readonly properties: MeasuredBucket | undefined
+  private readonly updates: ConditionalUpdates
   private readonly cursors = new Map<Pipe, string>()
   private scans = 0
 
   constructor(
     protected readonly router: Router,
     protected readonly prefix: string,
-    readonly properties: MeasuredBucket | undefined,
+    /** Undefined unless the server is ringspun. */
+    bucket: { readonly name: string; readonly properties: MeasuredBucket } | undefined,
     /** Undefined if cleanup can find the keys with SCAN. */
     protected readonly written?: WrittenKeys,
   ) {
-    this.guarantees = properties === undefined ? redisGuarantees : guaranteesOf(properties)
+    this.properties = bucket?.properties
+    this.guarantees = bucket === undefined ? redisGuarantees : guaranteesOf(bucket.properties)
+    this.updates = new ConditionalUpdates(router, bucket?.name)
   }
 
   get(key: string, receiver: Receiver<Found>): void {
@@ -130,6 +143,11 @@ class RedisConnection implements Connection {
   delete(key: string, receiver: Receiver<unknown>): void {
     const name: Word = [this.prefix, key]
     this.router.request(name, ['DEL', name], receiver)
+  }
+
+  update(key: string, change: Change): Promise<void> {
+    this.written?.add(key)
+    return this.updates.update(this.prefix + key, change)
   }
 
   command({ words, keysAt }: Command, receiver: Receiver<unknown>): void {
