@@ -90,7 +90,7 @@ if (writes) {
   process.on('SIGUSR2', () => say(JSON.stringify({ errors: load.errors })))
   let counted = 0
   setInterval(() => {
-    const copies = cluster.machine.status.counter(1, 'runCopies')
+    const copies = cluster.machine.status.counter(1, 'batchCopies')
     if (copies > counted) appendFileSync(`${notes}.runs`, `${copies - counted}\n`)
     counted = copies
   }, 20)

@@ -142,7 +142,7 @@ class KeptCaches {
     const { world } = this
     const members = new Set(world.ring.nodes)
     if (!members.has(node)) members.add(node)
-    else if (members.size > world.copies) members.delete(node)
+    else if (members.size > world.replicaCount) members.delete(node)
     else {
       world.add(world.nodes.size + 1)
       members.add(world.nodes.size)
@@ -150,7 +150,7 @@ class KeptCaches {
     const next = [...members]
       .sort((a, b) => a - b)
       .map((each) => ({ node: each, weight: 1, host: '', zone: '' }))
-    world.change(rebalance(world.ring.owners, next, world.copies))
+    world.change(rebalance(world.ring.owners, next, world.replicaCount))
   }
 
   /** Sends a `set`, a `delete` or a load, which does not wait for the disk. */

@@ -112,8 +112,8 @@ class ShortRuns {
 
   /** `death` makes the write delete the key, or replace its value with one that expires. */
   private write(key: string, death: SimWrite | undefined): void {
-    const { client, copies } = this.world
-    const w = (copies >> 1) + 1
+    const { client, replicaCount } = this.world
+    const w = (replicaCount >> 1) + 1
     const context = this.live.get(key)
     const change = death ?? { expires: Math.ceil(this.world.wall()) + year }
     const options = { w, dw: w, conflicts: conflictsOf(key), ...(context && { context }), ...change } as const
@@ -162,7 +162,7 @@ class ShortRuns {
   }
 
   private checkValues(): void {
-    const { client, copies: r } = this.world
+    const { client, replicaCount: r } = this.world
     // Hints are delivered in this time.
     this.world.pass(300)
     for (const key of [...this.live.keys(), ...this.dead]) {
@@ -188,7 +188,7 @@ class ShortRuns {
       }
     }
     for (const [version, count] of replicas)
-      if (count === world.copies) this.report('an overdue object is left', version)
+      if (count === world.replicaCount) this.report('an overdue object is left', version)
   }
 
   private deliver(envelope: Envelope): void {

@@ -42,7 +42,7 @@ interface Consumer {
   sent: number
   receivedAt: Millis
   /** The subject for the flow control reply that is due once the backlog is empty. */
-  owedReply?: string | undefined
+  pendingReply?: string | undefined
 }
 
 /** The interval at which an idle consumer sends heartbeats. */
@@ -236,7 +236,7 @@ export class StreamWatch {
       }
     }
     this.isBehind = false
-    if (this.consumer !== undefined) return this.sendOwedReply(this.consumer)
+    if (this.consumer !== undefined) return this.sendPendingReply(this.consumer)
     this.failures = 0
     this.replace()
   }
@@ -253,15 +253,15 @@ export class StreamWatch {
       return
     }
     // A stall also occurs if the reply was lost, or if the user is not permitted to send it.
-    if (headers.get('Nats-Consumer-Stalled') !== '' && consumer.owedReply === undefined) this.drop()
-    if (reply) consumer.owedReply = reply
-    if (!this.isBehind) this.sendOwedReply(consumer)
+    if (headers.get('Nats-Consumer-Stalled') !== '' && consumer.pendingReply === undefined) this.drop()
+    if (reply) consumer.pendingReply = reply
+    if (!this.isBehind) this.sendPendingReply(consumer)
   }
 
-  private sendOwedReply(consumer: Consumer): void {
-    const { owedReply, session } = consumer
-    consumer.owedReply = undefined
-    if (owedReply !== undefined && !session.connection.isClosed()) session.connection.publish(owedReply)
+  private sendPendingReply(consumer: Consumer): void {
+    const { pendingReply, session } = consumer
+    consumer.pendingReply = undefined
+    if (pendingReply !== undefined && !session.connection.isClosed()) session.connection.publish(pendingReply)
   }
 }
 

@@ -31,8 +31,8 @@ export function renderReport(report: TuneReport, targets: Targets, disk: Disk): 
   const { nodes, cores, puts, gets } = matrix
   const counts = `${puts.toLocaleString('en')} puts and ${gets.toLocaleString('en')} gets`
   const broken = brokenIn(checks)
-  const copies = choice.row?.n ?? Math.min(3, nodes)
-  const rows = matrix.rows.filter(({ n }) => n === copies)
+  const replicaCount = choice.row?.n ?? Math.min(3, nodes)
+  const rows = matrix.rows.filter(({ n }) => n === replicaCount)
   const afterMs = targets.stale?.afterMs ?? 0
   return [
     ...(broken.length > 0 ? brokenGuarantee(broken) : []),
@@ -47,7 +47,7 @@ export function renderReport(report: TuneReport, targets: Targets, disk: Disk): 
     ...checksTable(checks),
     ...missedForecasts(checks),
     '',
-    `Read latency with n = ${copies}, and how many nodes may be down:`,
+    `Read latency with n = ${replicaCount}, and how many nodes may be down:`,
     '',
     ...readsTable(rows),
     '',

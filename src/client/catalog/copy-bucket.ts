@@ -30,12 +30,12 @@ interface CopyOptions {
   readonly timing?: Timing
 }
 
-/** A copy that took longer than `travelMs` could bring back a value whose tombstone has been purged. */
+/** A copy that took longer than `transitMs` could bring back a value whose tombstone has been purged. */
 export async function copyBucket(
   core: ClusterCore,
   name: string,
   properties: BucketProperties,
-  travelMs: Millis,
+  transitMs: Millis,
   { copied = () => true, found, timing = threadTiming }: CopyOptions = {},
 ): Promise<void> {
   const { n, conflicts } = properties
@@ -47,7 +47,7 @@ export async function copyBucket(
   await forPartitions(core, (partition) => readPageWithRetries(core, timing, { ...probe, partition }))
   const begunAt = timing.now()
   const copy = (key: Key) =>
-    copyKey(core, key, properties, travelMs, timing, (object) => {
+    copyKey(core, key, properties, transitMs, timing, (object) => {
       if (object !== undefined) found?.(key, object)
       return object
     })
@@ -77,7 +77,7 @@ export function copyKey(
   core: ClusterCore,
   key: Key,
   { n, exact, durability, clockEntries }: BucketProperties,
-  travelMs: Millis,
+  transitMs: Millis,
   timing: Timing,
   choose = (found: StoredObject | undefined): StoredObject | undefined => found,
 ): Promise<void> {
@@ -92,7 +92,7 @@ export function copyKey(
   const all = { conflicts, n, r: n, w: n, dw: n, pw: n, level, clockEntriesMax: clockEntries } as const
   return retry(timing, { deadline: timing.now() + keyMsMax }, async () => {
     core.current.requests.check(undefined)
-    const deadline = timing.now() + travelMs
+    const deadline = timing.now() + transitMs
     const object = choose(((await core.current.requests.sendRaw(get, deadline)) as GetResponse).object)
     if (object === undefined) return
     const needs = isVolatile(object) ? ({ ...all, dw: 0, level: 'memory' } as const) : all

@@ -18,7 +18,7 @@ export type RingBase = Pick<RingOptions, 'partitions' | 'copies' | 'hash' | 'see
  * Assigns owners for these members (sorted by ID) with few moves. `before` may name nodes that have left, and
  * must not be modified. The same input must produce the same plan on every node.
  */
-export type Rebalance = (before: Uint16Array, members: readonly Member[], copies: number) => Uint16Array
+export type Rebalance = (before: Uint16Array, members: readonly Member[], replicaCount: number) => Uint16Array
 
 /** A ring, and the history from which it was derived. */
 export interface Folded {
@@ -74,14 +74,14 @@ export function nextOwners(
   now: { readonly history: History; readonly ring: Ring },
   history: History,
   rebalance: Rebalance,
-  copies: number,
+  replicaCount: number,
 ): Uint16Array | undefined {
   const { ring } = now
   const members = membersOf(history)
   if (members.length === 0) return undefined
   let owners = ring.owners
   if (isPrefixOf(history, now.history)) {
-    owners = ringOf(history, { ...ring, copies }, rebalance, now)?.owners ?? owners
+    owners = ringOf(history, { ...ring, copies: replicaCount }, rebalance, now)?.owners ?? owners
   } else {
     const known = new Set(now.history.entries.map(nameOf))
     const memberIds = new Set(members.map(({ node }) => node))
@@ -93,7 +93,7 @@ export function nextOwners(
         if (isNewSuccessor && memberIds.has(change.successor)) successors.set(change.node, change.successor)
       }
     }
-    owners = rebalance(withSuccessors(owners, successors), members, Math.min(copies, members.length))
+    owners = rebalance(withSuccessors(owners, successors), members, Math.min(replicaCount, members.length))
   }
   return owners.every((owner, partition) => owner === ring.owners[partition]) ? undefined : owners
 }

@@ -30,9 +30,9 @@ import {
 const blockRounds = 64
 
 /** Returns the owner of each partition. `nodes` must be distinct, and all get the same weight. */
-export function placeOwners(partitions: number, nodes: readonly NodeId[], copies: number): Uint16Array {
+export function placeOwners(partitions: number, nodes: readonly NodeId[], replicaCount: number): Uint16Array {
   const members = nodes.map((node) => ({ node, weight: 1, host: '', zone: '' }))
-  const memberSet = memberSetOf(members, copies, partitions)
+  const memberSet = memberSetOf(members, replicaCount, partitions)
   return placeMembers(memberSet, partitions).map((member) => memberSet.nodes[member] as NodeId)
 }
 

@@ -159,10 +159,14 @@ function checkOwners(ring: RingJson, owners: unknown): void {
 }
 
 /** Returns the first ring of a change to new owners. `copies` is the largest n of any bucket. */
-export function startChange(ring: Ring, owners: Uint16Array, copies: number): Ring {
+export function startChange(ring: Ring, owners: Uint16Array, replicaCount: number): Ring {
   const nodes = [...new Set([...ring.nodes, ...owners])].sort((a, b) => a - b)
   const moved = new Uint8Array(ring.partitions)
-  return freeze({ ...ring, epoch: ring.epoch + 1 }, nodes, ring.owners, { owners, moved, copies })
+  return freeze({ ...ring, epoch: ring.epoch + 1 }, nodes, ring.owners, {
+    owners,
+    moved,
+    copies: replicaCount,
+  })
 }
 
 /**
@@ -190,10 +194,10 @@ export function withMoved(ring: Ring, partitions: Iterable<Partition>): Ring {
  * that the finished transfers have missed some of its replicas. Then no partition moves, and the change is
  * widened to `copies` positions instead. Partitions that moved earlier had no objects with that n.
  */
-export function widenedOrMoved(stored: Ring, proposed: Ring, copies: number): Ring {
+export function widenedOrMoved(stored: Ring, proposed: Ring, replicaCount: number): Ring {
   const { change, nodes, owners } = stored
-  if (change === undefined || copies <= change.copies) return proposed
-  return freeze({ ...stored, epoch: proposed.epoch }, nodes, owners, { ...change, copies })
+  if (change === undefined || replicaCount <= change.copies) return proposed
+  return freeze({ ...stored, epoch: proposed.epoch }, nodes, owners, { ...change, copies: replicaCount })
 }
 
 /** Returns the number of nodes that remain after the current change, which no bucket's n may exceed. */

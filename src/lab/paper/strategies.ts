@@ -34,7 +34,7 @@ export interface Partitioning {
 
 interface PartitioningOptions {
   readonly nodes: readonly NodeId[]
-  readonly copies: number
+  readonly replicaCount: number
   /** T, the number of tokens per node, for strategies 1 and 2. */
   readonly tokens?: number
   /** Q, the number of partitions, for strategies 2 and 3. */
@@ -48,7 +48,7 @@ const tokenBytes = 4
 const nodeBytes = 2
 
 export function partitioning(strategy: Strategy, options: PartitioningOptions): Partitioning {
-  const { nodes, copies, tokens = 0, partitions = 0, random } = options
+  const { nodes, replicaCount, tokens = 0, partitions = 0, random } = options
   assert(nodes.length >= 1, 'a ring has nodes')
   assert(strategy === 3 || tokens >= 1, 'random placement has tokens')
   assert(strategy === 1 || partitions >= 1, 'equal ranges have a number')
@@ -58,7 +58,7 @@ export function partitioning(strategy: Strategy, options: PartitioningOptions): 
     case 2:
       return placedByTokens(nodes, partitions, drawTokens(nodes, tokens, random))
     case 3:
-      return byOwners(nodes, placeOwners(partitions, nodes, copies))
+      return byOwners(nodes, placeOwners(partitions, nodes, replicaCount))
   }
 }
 
@@ -172,11 +172,11 @@ function walk(
 export type Loads = ReadonlyMap<NodeId, number>
 
 /** Returns the fraction of the ring that each node holds. The fractions sum to `copies`. */
-export function ownership(partitioning: Partitioning, copies: number): Loads {
+export function ownership(partitioning: Partitioning, replicaCount: number): Loads {
   const loads = noLoad(partitioning.nodes)
   for (let range = 0; range < partitioning.ranges; range++) {
     const share = partitioning.share(range)
-    for (const node of partitioning.preferenceList(range, copies)) add(loads, node, share)
+    for (const node of partitioning.preferenceList(range, replicaCount)) add(loads, node, share)
   }
   return loads
 }
@@ -187,7 +187,7 @@ export function ownership(partitioning: Partitioning, copies: number): Loads {
  */
 export function requestLoads(
   partitioning: Partitioning,
-  copies: number,
+  replicaCount: number,
   requests: number,
   nextHash: () => number,
 ): Loads {
@@ -197,7 +197,7 @@ export function requestLoads(
     const range = partitioning.rangeOf(nextHash())
     let nodes = replicas.get(range)
     if (nodes === undefined) {
-      nodes = partitioning.preferenceList(range, copies)
+      nodes = partitioning.preferenceList(range, replicaCount)
       replicas.set(range, nodes)
     }
     for (const node of nodes) add(loads, node, 1)

@@ -72,7 +72,7 @@ export class Checks {
     private readonly world: World,
     private readonly oracle: Oracle,
     private readonly nemesis: Nemesis,
-    private readonly copies: number,
+    private readonly replicaCount: number,
   ) {
     const fail: Fail = (check, text) => this.fail(check, text)
     this.judge = new Judge(oracle, () => nemesis.clockIsTrue, fail)
@@ -106,7 +106,7 @@ export class Checks {
       const isStrict = write.isStrict && operation.isStrict
       // Without faults, no write goes to a fallback, so even a sloppy quorum consists of primaries.
       if (!isStrict && !this.nemesis.isCalm) return false
-      return operation.r + write.w > this.copies && this.oracle.survives(write)
+      return operation.r + write.w > this.replicaCount && this.oracle.survives(write)
     })
   }
 

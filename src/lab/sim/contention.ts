@@ -30,7 +30,7 @@ export function checkRepliesUnderPauses(world: World, checks: Checks): void {
       ? { kind: 'thread-stalled', ms: pauseMsMin + random() * (pauseMsMax - pauseMsMin) }
       : undefined
   const conflicts = random() < 0.5 ? 'siblings' : 'last-write-wins'
-  const w = Math.floor(world.copies / 2) + 1
+  const w = Math.floor(world.replicaCount / 2) + 1
   const send = (name: string, wanted: Operation, replied: (count: bigint) => void) => {
     const { nodes } = world.ring
     const via = random() < 0.2 ? (nodes[randomBelow(random, nodes.length)] as NodeId) : 0

@@ -86,7 +86,7 @@ export class Ending {
     const isExpiring = () =>
       this.countLive(prefix, [], -countLagMs) !== this.countLive(prefix, [], countLagMs)
     while (isExpiring()) world.pass(countLagMs)
-    const request = world.client.countKeys(prefix, Math.min(2, world.copies))
+    const request = world.client.countKeys(prefix, Math.min(2, world.replicaCount))
     world.runUntil(() => request.response !== undefined, 10_000)
     const { response } = request
     if (response?.type !== 'tally-answered')
@@ -155,9 +155,9 @@ export class Ending {
     const { world } = this
     const { ring } = world
     for (let partition = 0; partition < ring.partitions; partition++) {
-      const replicas = preferenceList(ring, partition).slice(0, world.copies)
+      const replicas = preferenceList(ring, partition).slice(0, world.replicaCount)
       const distinct = new Set(replicas).size
-      const isFull = distinct === Math.min(world.copies, ring.nodes.length)
+      const isFull = distinct === Math.min(world.replicaCount, ring.nodes.length)
       if (!isFull || replicas.some((node) => !world.nodes.has(node))) {
         return `the ring is wrong|partition ${partition} is at ${replicas.join(' ')}`
       }
@@ -179,8 +179,8 @@ export class Ending {
   }
 
   private readAll(): void {
-    const { client, copies } = this.world
-    for (const key of this.keys) client.get(key, { r: copies })
+    const { client, replicaCount } = this.world
+    for (const key of this.keys) client.get(key, { r: replicaCount })
   }
 
   /** Describes the first key whose replicas differ. */

@@ -13,7 +13,7 @@ import type { ClientPorts } from '../../runtime/ports.js'
 
 interface MembersWorld {
   readonly ring: Ring
-  readonly copies: number
+  readonly replicaCount: number
   readonly gossipEveryMs: Millis
   readonly nodes: ReadonlyMap<NodeId, unknown>
   wall(): Millis
@@ -77,7 +77,7 @@ export class SimMembership {
   act(): void {
     const { world, history, settled } = this
     if (world.gossipEveryMs === 0 || world.ring.change !== undefined || history === settled) return
-    const owners = nextOwners({ history: settled, ring: world.ring }, history, rebalance, world.copies)
+    const owners = nextOwners({ history: settled, ring: world.ring }, history, rebalance, world.replicaCount)
     if (owners === undefined) {
       this.settled = history
       return

@@ -316,7 +316,7 @@ export class Nemesis {
       members.add(fresh)
     }
     const next = [...members].sort((a, b) => a - b).map((node) => ({ node, weight: 1, host: '', zone: '' }))
-    world.change(rebalance(world.ring.owners, next, world.copies))
+    world.change(rebalance(world.ring.owners, next, world.replicaCount))
     this.delayRingUpdates(fault)
   }
 

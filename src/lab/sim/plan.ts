@@ -179,10 +179,10 @@ export function planOf(seed: number, options: PlanOptions = {}): SimPlan {
   // A single copy cannot survive the loss of a node or of a row.
   const copiesAt = random()
   const replicasMin = budget === 'wipe' || budget === 'rot' ? 2 : 1
-  const copiesDrawn = copiesAt < 0.7 ? 3 : copiesAt < 0.82 ? 2 : replicasMin
+  const drawnReplicaCount = copiesAt < 0.7 ? 3 : copiesAt < 0.82 ? 2 : replicasMin
   const secondsDrawn = 60 + randomBelow(random, 120)
   const nodes = options.nodes ?? nodesDrawn
-  const copies = Math.min(nodes, options.copies ?? copiesDrawn)
+  const copies = Math.min(nodes, options.copies ?? drawnReplicaCount)
   const seconds = options.seconds ?? secondsDrawn
   const memoryBytes = (512 * 1024) << randomBelow(random, 2)
   const plan = {

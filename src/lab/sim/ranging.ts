@@ -57,7 +57,7 @@ export class Ranging {
       to: fields.length === 0 ? name + end : end,
       limit: random() < 0.5 ? 100 : 1 + randomBelow(random, 4),
       isReverse,
-      n: world.copies,
+      n: world.replicaCount,
       r: operation.r,
     }
     this.page(operation, message, { due, begunAt: world.now(), proposed: new Map(), pages: 1 })

@@ -17,8 +17,8 @@ export const corrupt = 'corrupt'
 
 export type Replica = StoredObject | undefined | typeof corrupt
 
-export function primariesOf({ ring, copies }: World, hash: number): NodeId[] {
-  return preferenceList(ring, partitionOf(ring, hash)).slice(0, copies)
+export function primariesOf({ ring, replicaCount }: World, hash: number): NodeId[] {
+  return preferenceList(ring, partitionOf(ring, hash)).slice(0, replicaCount)
 }
 
 /** Returns the object at each replica, read from memory, or from disk if it was evicted. */

@@ -339,8 +339,8 @@ export class Sessions {
     sought.pack(internal)
     sought.hash = hash
     // With w = n, the read adds none of this thread's own writes, which could hide a stale replica.
-    world.shared.readValue(sought, world.copies, operation.r, world.copies)
-    const found = world.shared.decode(sought, world.copies, conflictsOf(key))
+    world.shared.readValue(sought, world.replicaCount, operation.r, world.replicaCount)
+    const found = world.shared.decode(sought, world.replicaCount, conflictsOf(key))
     if (found === undefined) return
     this.outcomes.glances++
     const { object } = found
@@ -351,7 +351,7 @@ export class Sessions {
   rereadLatestKeys(): void {
     const { world, oracle } = this
     const keys = [...oracle.keys].slice(-rereadsMax)
-    const r = Math.max(1, world.copies - 1)
+    const r = Math.max(1, world.replicaCount - 1)
     const operation = { ...rereadOperation, r }
     for (let round = 1; round <= rereadsMax; round++) {
       world.schedule(rereadEveryMs * round, () => {

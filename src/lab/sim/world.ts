@@ -58,7 +58,7 @@ const fileWriteMs: Millis = 2
 export class World implements SimNodeWorld {
   readonly seed: number
   ring: Ring
-  readonly copies: number
+  readonly replicaCount: number
   readonly memoryBytes: number
   readonly draws: NodeDraws
   readonly antiEntropyEveryMs: Millis
@@ -104,7 +104,7 @@ export class World implements SimNodeWorld {
   /** The n of all buckets, for anti-entropy. It is undefined if n has never changed. */
   replicaCounts: ReplicaCountsChanged | undefined
   /** Returns the largest n of any bucket. */
-  replicasMax = (): number => this.copies
+  replicasMax = (): number => this.replicaCount
   readonly threads: Threads
   private readonly timeline: Timeline
   /** The nodes whose mailboxes are full, with the time until which they stay full. */
@@ -118,7 +118,7 @@ export class World implements SimNodeWorld {
   constructor(options: WorldOptions) {
     this.seed = options.seed
     this.timeline = options.timeline ?? new Timeline()
-    this.copies = options.n ?? Math.min(3, options.nodes)
+    this.replicaCount = options.n ?? Math.min(3, options.nodes)
     this.memoryBytes = options.memoryBytes ?? 4 * 1024 * 1024
     this.draws = seededDraws(options.seed, options.sameIncarnation ?? false)
     this.antiEntropyEveryMs = options.antiEntropyEveryMs ?? 0
@@ -138,7 +138,7 @@ export class World implements SimNodeWorld {
     this.ring = createRing({
       epoch: 1,
       partitions: options.partitions ?? 16,
-      copies: this.copies,
+      copies: this.replicaCount,
       nodes,
       hash: options.hash ?? 'halfsip',
       seed: [options.seed >>> 0, 0x5eed],
@@ -499,7 +499,7 @@ export class World implements SimNodeWorld {
 
   /** Changes the n of the test bucket. */
   setReplicaCount(n: number): void {
-    this.replicaCounts = { type: 'copies-changed', defaultN: this.copies, nByBucket: [['test', n]] }
+    this.replicaCounts = { type: 'copies-changed', defaultN: this.replicaCount, nByBucket: [['test', n]] }
     for (const node of this.nodes.values()) node.sendReplicaCounts()
   }
 

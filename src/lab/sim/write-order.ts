@@ -27,7 +27,10 @@ export function checkWriteOrder(world: World, fail: Fail): void {
     const key = keyIn(world.generations.of(simBucket), `l.ordered${round}`)
     const last = writeInTurn(world, key, random)
     if (last === undefined) continue
-    const read = responseTo(world, world.client.get(key, { conflicts, r: world.copies, pr: world.copies }))
+    const read = responseTo(
+      world,
+      world.client.get(key, { conflicts, r: world.replicaCount, pr: world.replicaCount }),
+    )
     if (read?.type !== 'get-answered') continue
     const found = textsOf(read.object).join()
     if (found !== last) fail('an acknowledged write is lost', `${key} is "${found}" instead of "${last}"`)
@@ -39,7 +42,7 @@ function writeInTurn(world: World, key: string, random: Random): string | undefi
   const { nodes } = world.ring
   const gateways = [supervisorThread, ...nodes]
   const firstGateway = randomBelow(random, gateways.length)
-  const w = Math.floor(world.copies / 2) + 1
+  const w = Math.floor(world.replicaCount / 2) + 1
   const count = 2 + randomBelow(random, 3)
   const pausedAt = count - 1 - randomBelow(random, 2)
   const pauseMs = pausesMs[randomBelow(random, pausesMs.length)] as Millis

@@ -20,7 +20,7 @@ import {
   shareAbove,
   type WriteSetting,
 } from './predict.js'
-import { copiesOf, type Setting, type Survived, settingsOf, survivedBy } from './settings.js'
+import { replicaCountsOf, type Setting, type Survived, settingsOf, survivedBy } from './settings.js'
 
 export interface MatrixRow extends Setting {
   readonly reads: Latencies
@@ -101,7 +101,7 @@ export class MatrixSamples {
   private failures = 0
 
   constructor(private readonly cluster: MeasuredCluster) {
-    this.gets = copiesOf(cluster.nodes).map((n) => Array.from({ length: n }, () => []))
+    this.gets = replicaCountsOf(cluster.nodes).map((n) => Array.from({ length: n }, () => []))
   }
 
   /** Warms the cluster up, and measures the settings from which all others can be predicted. */
@@ -110,9 +110,9 @@ export class MatrixSamples {
     warmUpMsMax = 0,
     progress,
   }: Omit<MatrixOptions, 'dir' | 'nodes'>): Promise<void> {
-    const copies = copiesOf(this.cluster.nodes)
-    for (const n of copies) await this.cluster.prepare(n)
-    const chosen = settingsToMeasure(copies, this.cluster.conflicts)
+    const replicaCounts = replicaCountsOf(this.cluster.nodes)
+    for (const n of replicaCounts) await this.cluster.prepare(n)
+    const chosen = settingsToMeasure(replicaCounts, this.cluster.conflicts)
     await this.warmUp(chosen, warmUpMsMax, () => progress?.(0))
     const order = Array.from({ length: rounds }, (_, round) =>
       rotated(chosen, Math.floor((round * chosen.length) / rounds)),

@@ -38,9 +38,12 @@ function routeOf({ n, w }: WriteSetting, conflicts: Conflicts): 'direct' | 'coor
 }
 
 /** Returns the settings to measure: for each n, the smallest w per route, and every dw with the largest n. */
-export function settingsToMeasure(copies: readonly number[], conflicts: Conflicts): readonly WriteSetting[] {
+export function settingsToMeasure(
+  replicaCounts: readonly number[],
+  conflicts: Conflicts,
+): readonly WriteSetting[] {
   const chosen: WriteSetting[] = []
-  for (const n of copies) {
+  for (const n of replicaCounts) {
     const routes = new Set<string>()
     for (let w = 1; w <= n; w++) {
       const setting = { n, w, dw: 0 }
@@ -49,7 +52,7 @@ export function settingsToMeasure(copies: readonly number[], conflicts: Conflict
       routes.add(route)
     }
   }
-  const n = Math.max(...copies)
+  const n = Math.max(...replicaCounts)
   const majority = Math.floor(n / 2) + 1
   for (let dw = 1; dw <= n; dw++) chosen.push({ n, w: Math.max(dw, majority), dw })
   // Coordinators write to the logs of all nodes concurrently. Direct puts use one log after another, which is

@@ -10,14 +10,14 @@ export interface Setting {
 /** The largest n to evaluate, which is more than the paper considers. */
 const replicasMax = 5
 
-export function copiesOf(nodes: number): readonly number[] {
+export function replicaCountsOf(nodes: number): readonly number[] {
   return Array.from({ length: Math.min(nodes, replicasMax) }, (_, index) => index + 1)
 }
 
 /** Returns all settings with 1 <= r <= n, 1 <= w <= n and 0 <= dw <= w. */
 export function settingsOf(nodes: number): readonly Setting[] {
   const all: Setting[] = []
-  for (const n of copiesOf(nodes))
+  for (const n of replicaCountsOf(nodes))
     for (let r = 1; r <= n; r++)
       for (let w = 1; w <= n; w++) for (let dw = 0; dw <= w; dw++) all.push({ n, r, w, dw })
   return all

@@ -39,14 +39,14 @@ export interface QuorumStore {
   save(record: QuorumRecord): DiskSteps
 }
 
-/** `ringCopies` is the default n according to the stored ring. */
-export function quorumsFile(directory: DataDirectory, ringCopies: number | undefined): QuorumStore {
+/** `ringReplicaCount` is the default n according to the stored ring. */
+export function quorumsFile(directory: DataDirectory, ringReplicaCount: number | undefined): QuorumStore {
   return {
     load() {
       const stored = readRecord(directory)
       const { defaults = [], joint = [], lowered = [] } = stored ?? {}
       // The file exists only after a change, and an earlier release may have used other defaults since.
-      const { n, r } = lastOptionsOf(directory.path, stored ? undefined : ringCopies).application
+      const { n, r } = lastOptionsOf(directory.path, stored ? undefined : ringReplicaCount).application
       return {
         joint,
         lowered,

@@ -230,8 +230,8 @@ export class LocalNodes {
   private beginChange(owners: Uint16Array): void {
     // Gossip can start a change while the cluster is opening.
     this.ports.directory?.fencePredecessor()
-    const copies = this.catalog.replicasMax()
-    this.notify('claimant', { type: 'change-owners', owners: Array.from(owners), copies })
+    const replicaCount = this.catalog.replicasMax()
+    this.notify('claimant', { type: 'change-owners', owners: Array.from(owners), copies: replicaCount })
   }
 
   /** Issues a membership change. Any node can do that, and gossip informs the others. */

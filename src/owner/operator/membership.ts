@@ -318,10 +318,10 @@ export class Membership {
   }
 
   private checkMembers(nodes: number): void {
-    const copies = this.ports.buckets.nodesMin()
-    if (nodes >= copies) return
-    const reason = `${copies} replicas need as many nodes, but only ${nodes} would be left`
-    throw new RingspunError('membership-invalid', reason, { nodes, copies })
+    const replicaCount = this.ports.buckets.nodesMin()
+    if (nodes >= replicaCount) return
+    const reason = `${replicaCount} replicas need as many nodes, but only ${nodes} would be left`
+    throw new RingspunError('membership-invalid', reason, { nodes, copies: replicaCount })
   }
 
   private changesOf(options: PlanOptions): MemberChange[] {

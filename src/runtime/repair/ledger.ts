@@ -135,7 +135,7 @@ export class RepairLedger {
     const ring = this.ports.ring()
     const buckets = this.ports.buckets().map(({ prefix, n }) => ({
       prefix,
-      replicaCount: Math.min(n, ...damages.map(({ fewestCopies }) => fewestCopies.get(prefix) ?? n)),
+      replicaCount: Math.min(n, ...damages.map(({ fewestReplicas }) => fewestReplicas.get(prefix) ?? n)),
     }))
     const losses = [...this.record.losses]
     for (const replicaCount of new Set(buckets.map((bucket) => bucket.replicaCount))) {

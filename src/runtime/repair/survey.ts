@@ -24,7 +24,7 @@ export interface Survey {
    * The smallest replica count outside the gaps, by bucket prefix. If it is below the bucket's n, then n was
    * raised, and the new replicas cannot vouch for the bucket yet.
    */
-  readonly fewestCopies: ReadonlyMap<string, number>
+  readonly fewestReplicas: ReadonlyMap<string, number>
 }
 
 /** Returns the key of the object in an object row or a hint row. */
@@ -35,7 +35,7 @@ export function objectKeyOf(row: RowKey): Key {
 export class Surveyor {
   private readonly gaps: RowRanges
   private readonly corruptRows: RowKey[] = []
-  private readonly fewestCopies = new Map<string, number>()
+  private readonly fewestReplicas = new Map<string, number>()
   private latestStamp: Timestamp = 0
 
   constructor(
@@ -59,24 +59,24 @@ export class Surveyor {
       if (!isObjectRow(row) || isInGap(this.gaps, row)) continue
       const prefix = key.slice(0, key.indexOf('\0') + 1)
       const { replicaCount } = modeOf(value)
-      this.fewestCopies.set(prefix, Math.min(replicaCount, this.fewestCopies.get(prefix) ?? replicaCount))
+      this.fewestReplicas.set(prefix, Math.min(replicaCount, this.fewestReplicas.get(prefix) ?? replicaCount))
     }
   }
 
   result(): Survey {
-    const { isEvident, meta, latestStamp, fewestCopies } = this
+    const { isEvident, meta, latestStamp, fewestReplicas } = this
     return {
       gaps: unionOf([...this.gaps, ...this.corruptRows.map(onlyRow)]),
       isEvident,
       corruptObjects: this.corruptRows.length,
       meta,
       latestStamp,
-      fewestCopies,
+      fewestReplicas,
     }
   }
 }
 
 /** Returns the survey of a store that is known to have lost a batch, which may have changed any row. */
 export function asOutdated(survey: Survey): Survey {
-  return { ...survey, gaps: everyRow, isEvident: true, fewestCopies: new Map() }
+  return { ...survey, gaps: everyRow, isEvident: true, fewestReplicas: new Map() }
 }

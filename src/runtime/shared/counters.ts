@@ -78,7 +78,7 @@ const counterNames = [
   'puts',
   'gets',
   'replications',
-  'runCopies',
+  'batchCopies',
   'readRepairs',
   'commits',
   'fsyncs',

@@ -52,14 +52,14 @@ export async function examineStores(
     asideName: (node) => nextAsideName(nodePath(node), ledger.sourcesOf(node)),
   })
   // The intact stores also show whether a bucket has fewer replicas than its n.
-  const fewestCopies = new Map<string, number>()
+  const fewestReplicas = new Map<string, number>()
   for (const { survey } of stores.filter(({ node }) => !damages.some((each) => each.node === node)))
-    for (const [prefix, count] of survey.fewestCopies)
-      fewestCopies.set(prefix, Math.min(count, fewestCopies.get(prefix) ?? count))
+    for (const [prefix, count] of survey.fewestReplicas)
+      fewestReplicas.set(prefix, Math.min(count, fewestReplicas.get(prefix) ?? count))
   const complete = (damage: FoundDamage): FoundDamage => ({
     ...damage,
     // A later entry replaces an earlier one, so the smallest count comes last.
-    fewestCopies: new Map([...fewestCopies, ...damage.fewestCopies].sort(([, a], [, b]) => b - a)),
+    fewestReplicas: new Map([...fewestReplicas, ...damage.fewestReplicas].sort(([, a], [, b]) => b - a)),
     abandoned: storeOf(damage.node).abandoned,
   })
   return { stores, damages: damages.map(complete) }

@@ -18,11 +18,11 @@ import {
 } from '../../../dist/lab/paper/strategies.js'
 import { succession, takeover } from './takeover.js'
 
-const copies = 3
+const replicaCount = 3
 const nodesOf = (count: number): number[] => Array.from({ length: count }, (_, i) => i + 1)
 
 const equal = (nodeCount: number, partitions: number): Partitioning =>
-  partitioning(3, { nodes: nodesOf(nodeCount), copies, partitions, random: seededRandom(1) })
+  partitioning(3, { nodes: nodesOf(nodeCount), replicaCount, partitions, random: seededRandom(1) })
 
 const random = (
   strategy: Strategy,
@@ -33,7 +33,7 @@ const random = (
 ): Partitioning =>
   partitioning(strategy, {
     nodes: nodesOf(nodeCount),
-    copies,
+    replicaCount,
     tokens,
     partitions,
     random: seededRandom(seed, strategy),
@@ -58,7 +58,7 @@ describe('figure 8: the ratio of the mean load to the load of the hottest node',
 
   test.each(reference)('strategy 1, T = %i: %f', (tokens, figure, seeds) => {
     const found = Array.from({ length: seeds }, (_, seed) =>
-      efficiency(ownership(random(1, 30, tokens, 0, seed), copies)),
+      efficiency(ownership(random(1, 30, tokens, 0, seed), replicaCount)),
     )
     expect(Math.abs(meanOf(found) - figure)).toBeLessThanOrEqual(0.02)
   })
@@ -68,7 +68,7 @@ describe('figure 8: the ratio of the mean load to the load of the hottest node',
   test.each(reference)('strategy 2, T = %i: %f, as strategy 1', (tokens, figure, seeds) => {
     const partitions = Math.min(65_536, Math.max(4096, tokens * 30 * 8))
     const found = Array.from({ length: Math.ceil(seeds / 2) }, (_, seed) =>
-      efficiency(ownership(random(2, 30, tokens, partitions, seed), copies)),
+      efficiency(ownership(random(2, 30, tokens, partitions, seed), replicaCount)),
     )
     expect(Math.abs(meanOf(found) - figure)).toBeLessThanOrEqual(0.02)
   })
@@ -84,7 +84,7 @@ describe('figure 8: the ratio of the mean load to the load of the hottest node',
     [2048, 0.989],
     [4096, 0.996],
   ])('strategy 3, Q = %i: %f', (partitions, figure) => {
-    const found = efficiency(ownership(equal(30, partitions), copies))
+    const found = efficiency(ownership(equal(30, partitions), replicaCount))
     expect(Math.abs(found - figure)).toBeLessThanOrEqual(0.005)
     // No preference list names a node twice, so a node holds n times as many partitions as it owns. The
     // efficiency is therefore Q/S divided by its ceiling.
@@ -94,7 +94,7 @@ describe('figure 8: the ratio of the mean load to the load of the hottest node',
 
   test('256 partitions are enough for the threads of one process: 4 to 16 nodes', () => {
     for (let nodeCount = 4; nodeCount <= 16; nodeCount++) {
-      expect(efficiency(ownership(equal(nodeCount, 256), copies))).toBeGreaterThan(0.94)
+      expect(efficiency(ownership(equal(nodeCount, 256), replicaCount))).toBeGreaterThan(0.94)
     }
   })
 })
@@ -113,7 +113,7 @@ describe('figure 6: the fewer keys are popular, the more nodes are out of balanc
         const draw = seededRandom(window)
         const popular = Array.from({ length: requests / 8 }, (_, key) => hashKey([window, 1], `user${key}`))
         const nextHash = () => popular[Math.floor(draw() * popular.length)] as number
-        return outOfBalance(requestLoads(partitions, copies, requests, nextHash))
+        return outOfBalance(requestLoads(partitions, replicaCount, requests, nextHash))
       })
       expect(meanOf(found)).toBeGreaterThanOrEqual(min)
       expect(meanOf(found)).toBeLessThanOrEqual(max)
@@ -124,8 +124,8 @@ describe('figure 6: the fewer keys are popular, the more nodes are out of balanc
 describe('4.2: one node dies', () => {
   /** Returns the load of the survivors, including the load that they took over. */
   function loadAfter(partitions: Partitioning, dead: number): Loads {
-    const before = ownership(partitions, copies)
-    const extra = takeover(partitions, copies, dead)
+    const before = ownership(partitions, replicaCount)
+    const extra = takeover(partitions, replicaCount, dead)
     return new Map([...extra].map(([node, load]) => [node, load + (before.get(node) as number)]))
   }
 
@@ -138,7 +138,7 @@ describe('4.2: one node dies', () => {
     (nodeCount, partitions, after) => {
       const found = equal(nodeCount, partitions)
       for (const dead of found.nodes) {
-        expect(peakOf(takeover(found, copies, dead)), `node ${dead}`).toBeLessThanOrEqual(1.75)
+        expect(peakOf(takeover(found, replicaCount, dead)), `node ${dead}`).toBeLessThanOrEqual(1.75)
         expect(peakOf(loadAfter(found, dead)), `node ${dead}`).toBeLessThanOrEqual(after)
       }
     },
@@ -148,7 +148,7 @@ describe('4.2: one node dies', () => {
     const found = equal(30, 256)
     for (const dead of found.nodes) {
       const partitionsOf = (loads: Loads) => Math.max(...loads.values()) * 256
-      expect(partitionsOf(takeover(found, copies, dead))).toBeLessThanOrEqual(2 + 1e-9)
+      expect(partitionsOf(takeover(found, replicaCount, dead))).toBeLessThanOrEqual(2 + 1e-9)
       expect(partitionsOf(succession(found, dead))).toBeLessThanOrEqual(2 + 1e-9)
     }
   })
@@ -171,7 +171,7 @@ describe('4.2: one node dies', () => {
         const taken: number[] = []
         for (let seed = 0; seed < seeds; seed++) {
           const found = random(strategy, nodeCount, tokens, 8192, seed)
-          taken.push(peakOf(takeover(found, copies, 1)))
+          taken.push(peakOf(takeover(found, replicaCount, 1)))
           expect(peakOf(loadAfter(found, 1)), `T=${tokens} seed=${seed}`).toBeLessThanOrEqual(1.5)
         }
         expect(meanOf(taken)).toBeLessThan(tokens === 512 ? 1.75 : 4.5)
@@ -191,8 +191,8 @@ describe('the membership metadata that every node holds', () => {
     const few = equal(30, 480)
     const many = random(1, 30, 8192, 0, 1)
     expect(many.metadataBytes / few.metadataBytes).toBeGreaterThan(1000)
-    const reached = efficiency(ownership(many, copies))
+    const reached = efficiency(ownership(many, replicaCount))
     expect(reached).toBeGreaterThan(0.97)
-    expect(reached).toBeLessThan(efficiency(ownership(few, copies)))
+    expect(reached).toBeLessThan(efficiency(ownership(few, replicaCount)))
   })
 })

@@ -33,7 +33,12 @@ const sizes: readonly Size[] = [
 ]
 
 const make = (strategy: Strategy, size: Size, seed = 1): Partitioning =>
-  partitioning(strategy, { ...size, nodes: nodesOf(size.nodeCount), copies: 3, random: seededRandom(seed) })
+  partitioning(strategy, {
+    ...size,
+    nodes: nodesOf(size.nodeCount),
+    replicaCount: 3,
+    random: seededRandom(seed),
+  })
 
 const rangesOf = ({ ranges }: Partitioning): number[] => Array.from({ length: ranges }, (_, range) => range)
 
@@ -91,11 +96,11 @@ describe.each(strategies)('strategy %i', (strategy) => {
     })
   })
 
-  test('a list for n copies is a prefix of the list for n + 1', () => {
-    const of = (copies: number) =>
+  test('a list for n replicas is a prefix of the list for n + 1', () => {
+    const of = (replicaCount: number) =>
       partitioning(strategy, {
         nodes: nodesOf(8),
-        copies,
+        replicaCount,
         tokens: 4,
         partitions: 256,
         random: seededRandom(3),
@@ -105,10 +110,10 @@ describe.each(strategies)('strategy %i', (strategy) => {
     const lists = strategy === 3 ? byOwners(nodesOf(8), placeOwners(256, nodesOf(8), 3)) : of(3)
     for (let range = 0; range < lists.ranges; range++) {
       const list = lists.preferenceList(range)
-      for (let copies = 1; copies < 8; copies++) {
-        const longer = lists.preferenceList(range, copies + 1)
-        expect(longer).toHaveLength(copies + 1)
-        expect(lists.preferenceList(range, copies)).toEqual(longer.slice(0, copies))
+      for (let replicaCount = 1; replicaCount < 8; replicaCount++) {
+        const longer = lists.preferenceList(range, replicaCount + 1)
+        expect(longer).toHaveLength(replicaCount + 1)
+        expect(lists.preferenceList(range, replicaCount)).toEqual(longer.slice(0, replicaCount))
       }
       if (strategy !== 3) expect(of(5).preferenceList(range)).toEqual(list)
     }
@@ -117,7 +122,12 @@ describe.each(strategies)('strategy %i', (strategy) => {
 
 describe('strategy 1', () => {
   // Tokens of node 1 at 100 and 300, of node 2 at 200 and 4000.
-  const found = partitioning(1, { nodes: [1, 2], copies: 1, tokens: 2, random: told([100, 300, 200, 4000]) })
+  const found = partitioning(1, {
+    nodes: [1, 2],
+    replicaCount: 1,
+    tokens: 2,
+    random: told([100, 300, 200, 4000]),
+  })
 
   test.each([
     [0, 0, 1],
@@ -140,7 +150,7 @@ describe('strategy 1', () => {
   })
 
   test('two tokens never share a position', () => {
-    const twice = partitioning(1, { nodes: [1, 2], copies: 1, tokens: 1, random: told([5, 5, 5, 6]) })
+    const twice = partitioning(1, { nodes: [1, 2], replicaCount: 1, tokens: 1, random: told([5, 5, 5, 6]) })
     expect([twice.rangeOf(5), twice.rangeOf(6)]).toEqual([0, 1])
   })
 })
@@ -149,7 +159,13 @@ describe('strategy 2', () => {
   test('a partition goes to the first nodes after its end, wrapping around for the last partition', () => {
     const quarter = hashes / 4
     const at = [quarter, quarter * 2 + 1, quarter * 4 - 1]
-    const found = partitioning(2, { nodes: [1, 2, 3], copies: 2, tokens: 1, partitions: 4, random: told(at) })
+    const found = partitioning(2, {
+      nodes: [1, 2, 3],
+      replicaCount: 2,
+      tokens: 1,
+      partitions: 4,
+      random: told(at),
+    })
     expect(found.preferenceList(0)).toEqual([1, 2, 3])
     expect(found.preferenceList(1)).toEqual([2, 3, 1])
     expect(found.preferenceList(2)).toEqual([3, 1, 2])
@@ -161,7 +177,7 @@ describe('strategy 3', () => {
   test('is the ring that clusters run', () => {
     const nodes = nodesOf(7)
     const ring = createRing({ epoch: 1, partitions: 256, copies: 3, hash: 'md5', seed: [0, 0], nodes })
-    const found = partitioning(3, { nodes, copies: 3, partitions: 256, random: seededRandom(1) })
+    const found = partitioning(3, { nodes, replicaCount: 3, partitions: 256, random: seededRandom(1) })
     for (let partition = 0; partition < 256; partition++) {
       expect(found.preferenceList(partition)).toEqual(preferenceList(ring, partition))
     }
@@ -174,7 +190,7 @@ describe('strategy 3', () => {
 })
 
 test('a missing option of a strategy is an error', () => {
-  const options = { nodes: [1, 2], copies: 1, random: seededRandom(1) }
+  const options = { nodes: [1, 2], replicaCount: 1, random: seededRandom(1) }
   expect(() => partitioning(1, options)).toThrow('has tokens')
   expect(() => partitioning(2, { ...options, tokens: 1 })).toThrow('have a number')
   expect(() => partitioning(3, options)).toThrow('have a number')

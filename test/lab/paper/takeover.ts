@@ -7,12 +7,13 @@ import { add, type Loads, noLoad, type Partitioning } from '../../../dist/lab/pa
  * Returns the load that each survivor takes over from `dead`. Each range that the dead node held goes to the
  * first node after the primaries (Dynamo 4.6).
  */
-export function takeover(partitioning: Partitioning, copies: number, dead: NodeId): Loads {
+export function takeover(partitioning: Partitioning, replicaCount: number, dead: NodeId): Loads {
   const extra = noLoad(partitioning.nodes.filter((node) => node !== dead))
   for (let range = 0; range < partitioning.ranges; range++) {
     const list = partitioning.preferenceList(range)
-    const fallback = list[copies]
-    if (fallback !== undefined && list.indexOf(dead) < copies) add(extra, fallback, partitioning.share(range))
+    const fallback = list[replicaCount]
+    if (fallback !== undefined && list.indexOf(dead) < replicaCount)
+      add(extra, fallback, partitioning.share(range))
   }
   return extra
 }

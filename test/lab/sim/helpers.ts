@@ -98,7 +98,7 @@ export function values(world: World, key: string, options: SimRead = {}): string
 export function glance(
   world: World,
   key: string,
-  { n = world.copies, r = 2, conflicts = 'siblings' }: SimRead = {},
+  { n = world.replicaCount, r = 2, conflicts = 'siblings' }: SimRead = {},
   isLoaded = false,
 ): string[] | undefined {
   const sought = new KeyWords()
@@ -165,7 +165,7 @@ export function copyAt(world: World, node: NodeId, key: string): StoredObject | 
 }
 
 /** The values at each of the first n nodes of the key's preference list. */
-export function valuesAtEach(world: World, key: string, n = world.copies): string[][] {
+export function valuesAtEach(world: World, key: string, n = world.replicaCount): string[][] {
   return preference(world, key)
     .slice(0, n)
     .map((node) => textsOf(copyAt(world, node, key)))

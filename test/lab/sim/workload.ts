@@ -200,7 +200,7 @@ export class Workload {
     const lost: string[] = []
     for (let i = 0; i < this.options.keys; i++) {
       const key = `k${i}`
-      const response = answerOf(world, world.client.get(key, { r: world.copies, timeoutMs: 30_000 }))
+      const response = answerOf(world, world.client.get(key, { r: world.replicaCount, timeoutMs: 30_000 }))
       expect(response.type, `seed ${world.seed}: the last read of ${key}`).toBe('get-answered')
       if (response.type !== 'get-answered') continue
       const found = textsOf(response.object)

@@ -20,7 +20,7 @@ const member = (node: number, more: Partial<Member> = {}): Member => ({
 
 /** Executes the plan, and compares its report with the result. */
 function carryOut(world: World, before: readonly Member[], after: readonly Member[], to?: Uint16Array): void {
-  const copies = Math.min(world.copies, after.length)
+  const copies = Math.min(world.replicaCount, after.length)
   const owners = to ?? rebalance(world.ring.owners, after, copies)
   const was = world.ring
   const report = describePlan(was.owners, owners, before, after, copies)

@@ -25,7 +25,7 @@ export function place(world: World, key: string, at: number, options: SimWrite =
 export function ask(world: World, asked: Partial<Range> | Partial<TryRange> = {}, timeoutMs?: number) {
   const prefix = internalKey(keyIn(world.generations.of(simBucket), ''))
   const bounds = { from: '', to: '\u0100', limit: 1_000, isReverse: false }
-  const question = { type: 'range', prefix, fields: [], ...bounds, n: world.copies, r: 2, ...asked }
+  const question = { type: 'range', prefix, fields: [], ...bounds, n: world.replicaCount, r: 2, ...asked }
   return answerOf(world, world.client.send(question as Range | TryRange, timeoutMs))
 }
 

@@ -127,7 +127,7 @@ const acts: Readonly<Record<string, Act>> = {
     const next = left.length < 4 ? world.ring.nodes : left
     const joined = [...new Set([...next, 1 + randomBelow(random, nodes)])].sort((a, b) => a - b)
     const members = joined.map((node) => ({ node, weight: 1, host: '', zone: '' }))
-    world.change(rebalance(world.ring.owners, members, world.copies))
+    world.change(rebalance(world.ring.owners, members, world.replicaCount))
   },
   'time passes': (world, random) => world.pass(randomBelow(random, 20_000)),
   'an operator looks for differences': (world, random) => {

@@ -93,7 +93,7 @@ describe('a walk', () => {
           rebalance(
             world.ring.owners,
             members.map((node) => ({ node, weight: 1, host: '', zone: '' })),
-            world.copies,
+            world.replicaCount,
           ),
         )
       }

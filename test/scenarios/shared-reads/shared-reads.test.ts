@@ -25,7 +25,7 @@ import { runs, seeds } from '../../support/runs.js'
  * from then on.
  */
 function settled(world: World, key: string): void {
-  values(world, key, { r: world.copies })
+  values(world, key, { r: world.replicaCount })
   world.pass(2_000)
 }
 

@@ -33,7 +33,7 @@ export class AgedData {
     private readonly world: World,
     private readonly random: Random,
   ) {
-    this.majority = (world.copies >> 1) + 1
+    this.majority = (world.replicaCount >> 1) + 1
   }
 
   fill(): void {
@@ -45,7 +45,7 @@ export class AgedData {
       world.pass(pause)
       this.copyStores()
     }
-    if (world.copies > 2 && random() < 0.3) {
+    if (world.replicaCount > 2 && random() < 0.3) {
       const lagging = 1 + randomBelow(random, world.nodes.size)
       world.jam(lagging, agingMs)
       for (const key of this.addKeys(keysPerRound / 3)) this.underReplicated.add(key)

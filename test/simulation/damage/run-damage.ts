@@ -63,7 +63,7 @@ class DamageRun {
       transcript: options.trace ? 'lines' : 'digest',
     }).start()
     const { world } = this
-    world.repairs.buckets = [{ prefix: internalKey(''), n: world.copies }]
+    world.repairs.buckets = [{ prefix: internalKey(''), n: world.replicaCount }]
     this.nodes = [...world.nodes.values()]
     this.partitions = Array.from({ length: world.ring.partitions }, (_, partition) => partition)
     this.data = new AgedData(world, this.random)
@@ -120,9 +120,9 @@ class DamageRun {
   }
 
   private list(partition: Partition): SimRequest {
-    const { client, copies } = this.world
+    const { client, replicaCount } = this.world
     const page = { partition, prefix: internalKey(''), after: '', limit: 1_000, begunAt: this.world.now() }
-    const request = client.scan({ ...page, conflicts: 'siblings', r: (copies >> 1) + 1 })
+    const request = client.scan({ ...page, conflicts: 'siblings', r: (replicaCount >> 1) + 1 })
     request.onResponse = (response) => this.oracle.checkListing(partition, response)
     return request
   }

@@ -67,13 +67,13 @@ export class Survivors {
   /** Judges a get after the repair. */
   checkGet(key: string, response: ClientMessage | undefined): void {
     this.checkEarlyGet(key, response)
-    const { ring, copies, repairs } = this.world
+    const { ring, replicaCount, repairs } = this.world
     const partition = this.partitionOf(key)
     const isStated = new LostKeys(repairs.ledger.record.losses, ring.partitions).has(
       partition,
       internalKey(key),
     )
-    const replicas = preferenceList(ring, partition).slice(0, copies)
+    const replicas = preferenceList(ring, partition).slice(0, replicaCount)
     if (isStated && !replicas.every((node) => this.damagedNodes.has(node)))
       this.report('a loss is stated although a replica is intact', key)
     const expected = this.data.expected.get(key)

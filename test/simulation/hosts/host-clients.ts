@@ -65,7 +65,7 @@ export class HostClients {
     const { oracle, outcomes, open } = this
     const { key, client, dw, level, isHomed } = operation
     const { world } = host
-    const w = Math.floor(world.copies / 2) + 1
+    const w = Math.floor(world.replicaCount / 2) + 1
     const draft = { key, isDelete, isFirst: false, w, dw, level, isStrict: false, expires, at: world.now() }
     const write = oracle.begin(draft, seen)
     const { id, history, covered } = write
@@ -121,7 +121,7 @@ export class HostClients {
   ): void {
     const { oracle, outcomes } = this
     const conflicts = conflictsOf(key)
-    const request = world.client.get(key, { r: Math.floor(world.copies / 2) + 1, conflicts, timeoutMs })
+    const request = world.client.get(key, { r: Math.floor(world.replicaCount / 2) + 1, conflicts, timeoutMs })
     request.onResponse = (response) => {
       if (response.type !== 'get-answered') {
         outcomes.failedReads++

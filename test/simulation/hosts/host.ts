@@ -238,7 +238,7 @@ const lateEveryMs: Millis = 10_000
 export const clockEntries = 32
 
 function clusterOf(world: World, incarnation: SimIncarnation, timing: Timing): HostCluster {
-  const { ring, generations, homes, copies: n } = world
+  const { ring, generations, homes, replicaCount: n } = world
   const quorum = Math.floor(n / 2) + 1
   const properties: BucketProperties = {
     ...{ conflicts: 'siblings', n, r: quorum, w: quorum, dw: 1, durability: 'disk', clockEntries, ttl: 0 },

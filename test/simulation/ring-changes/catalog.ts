@@ -20,7 +20,7 @@ import type { QuorumRecord } from '../../../dist/owner/catalog/quorums-file.js'
 import type { DiskSteps } from '../../../dist/storage/disk-steps.js'
 import type { WaitingTimeline } from '../hosts/waiting-timeline.js'
 
-const travelMs: Millis = 2_000
+const transitMs: Millis = 2_000
 
 export class SimCatalog {
   readonly buckets: Buckets
@@ -34,7 +34,7 @@ export class SimCatalog {
     readonly world: World,
     readonly timeline: WaitingTimeline,
   ) {
-    const options = { dir: 'unused', nodes: world.nodes.size, n: world.copies, log: () => {} }
+    const options = { dir: 'unused', nodes: world.nodes.size, n: world.replicaCount, log: () => {} }
     this.buckets = new Buckets(checkClusterOptions({ ...options, conflicts: 'siblings' }))
     this.buckets.memberCount = () => remainingNodeCount(world.ring)
     this.changes = this.open()
@@ -71,7 +71,7 @@ export class SimCatalog {
   private sendSettings(): void {
     const { buckets, world } = this
     const nByBucket = buckets.names().map((name) => [name, buckets.get(name).n] as const)
-    world.replicaCounts = { type: 'copies-changed', defaultN: world.copies, nByBucket }
+    world.replicaCounts = { type: 'copies-changed', defaultN: world.replicaCount, nByBucket }
     for (const node of world.nodes.values()) {
       this.sendPromoted(node)
       node.sendReplicaCounts()
@@ -95,7 +95,7 @@ export class SimCatalog {
       nodes: () => world.ring.nodes.length,
       untilSettled: async () => this.isSettled,
       copy: (name, n, copied) =>
-        copyBucket(core, name, { ...buckets.get(name), n }, travelMs, { copied, timing }),
+        copyBucket(core, name, { ...buckets.get(name), n }, transitMs, { copied, timing }),
       progress: (left) => {
         this.partitionsToCopy = left
       },

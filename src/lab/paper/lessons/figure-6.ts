@@ -15,7 +15,7 @@ import { meanOf } from '../statistics.js'
 import { outOfBalance, type Partitioning, partitioning, requestLoads } from '../strategies.js'
 
 const nodes = Array.from({ length: 30 }, (_, index) => index + 1)
-const copies = 3
+const replicaCount = 3
 const windows = 48
 /** The number of requests per window at the peak. At night, there are an eighth as many. */
 const requestsAtPeak = 64_000
@@ -35,8 +35,8 @@ export const figure6: Lesson = {
     const days = isQuick ? 5 : 40
     const random = seededRandom(seed, 6)
     const placed = Array.from({ length: days }, () => ({
-      paper: withCachedLists(partitioning(1, { nodes, copies, tokens, random })),
-      ours: withCachedLists(partitioning(3, { nodes, copies, partitions, random })),
+      paper: withCachedLists(partitioning(1, { nodes, replicaCount, tokens, random })),
+      ours: withCachedLists(partitioning(3, { nodes, replicaCount, partitions, random })),
     }))
     const all: HalfHour[] = []
     for (let window = 0; window < windows; window++) {
@@ -58,7 +58,7 @@ function withCachedLists(placed: Partitioning): Partitioning {
   return {
     ...placed,
     preferenceList: (range) => {
-      lists[range] ??= placed.preferenceList(range, copies)
+      lists[range] ??= placed.preferenceList(range, replicaCount)
       return lists[range]
     },
   }
@@ -72,7 +72,7 @@ function loadAt(day: number): number {
 function shareOutOfBalance(placed: Partitioning, requests: number, random: Random): number {
   const popular = Array.from({ length: requests / requestsOfKey }, () => Math.floor(random() * 2 ** 32))
   const next = () => popular[Math.floor(random() * popular.length)] as number
-  return outOfBalance(requestLoads(placed, copies, requests, next))
+  return outOfBalance(requestLoads(placed, replicaCount, requests, next))
 }
 
 interface HalfHour {
@@ -114,7 +114,7 @@ function findingOf(all: readonly HalfHour[], days: number): Finding {
     ],
     settings: {
       nodes: nodes.length,
-      copies,
+      copies: replicaCount,
       'requests per half hour at the peak': requestsAtPeak,
       'requests per popular key': requestsOfKey,
       'random tokens per node': tokens,

@@ -10,7 +10,7 @@ import { meanOf } from '../statistics.js'
 import { efficiency, ownership, partitioning, type Strategy } from '../strategies.js'
 
 const nodes = Array.from({ length: 30 }, (_, index) => index + 1)
-const copies = 3
+const replicaCount = 3
 
 /** The tokens per node, and the number of rings to average over. With few tokens, rings vary more. */
 const randomTokens = [
@@ -50,8 +50,8 @@ export const figure8: Lesson = {
         for (let ring = 0; ring < count; ring++) {
           await pause(signal)
           const random = seededRandom(seed + ring, strategy)
-          const drawn = partitioning(strategy, { nodes, copies, tokens, partitions, random })
-          reached.push(efficiency(ownership(drawn, copies)))
+          const drawn = partitioning(strategy, { nodes, replicaCount, tokens, partitions, random })
+          reached.push(efficiency(ownership(drawn, replicaCount)))
           bytes = drawn.metadataBytes
         }
         found.push({ size: tokens, bytes, efficiency: meanOf(reached) })
@@ -59,8 +59,12 @@ export const figure8: Lesson = {
       return found
     }
     const equal = equalPartitions.map((partitions): Measured => {
-      const one = partitioning(3, { nodes, copies, partitions, random: seededRandom(seed) })
-      return { size: partitions, bytes: one.metadataBytes, efficiency: efficiency(ownership(one, copies)) }
+      const one = partitioning(3, { nodes, replicaCount, partitions, random: seededRandom(seed) })
+      return {
+        size: partitions,
+        bytes: one.metadataBytes,
+        efficiency: efficiency(ownership(one, replicaCount)),
+      }
     })
     return findingOf(await byTokens(1), await byTokens(2), equal)
   },
@@ -109,7 +113,7 @@ function findingOf(
         (second[at] as Measured).efficiency.toFixed(3),
       ]),
     },
-    settings: { nodes: nodes.length, copies },
+    settings: { nodes: nodes.length, copies: replicaCount },
     holds,
     verdict: holds
       ? `An equal number of equal-sized partitions per node balances best: the load of the hottest node is ${percentMore(three)} above the mean; with 128 random tokens it is ${percentMore(one)} above. The ring takes ${three.bytes.toLocaleString('en')} bytes instead of ${one.bytes.toLocaleString('en')}.`

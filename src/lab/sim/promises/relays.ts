@@ -46,14 +46,14 @@ export class RelayChecker implements Observer {
   }
 
   private noteHandoff(source: Address, successor: NodeId): void {
-    const { ring, copies } = this.world
-    const isNew = !preferenceList(ring, source.partition).slice(0, copies).includes(successor)
+    const { ring, replicaCount } = this.world
+    const isNew = !preferenceList(ring, source.partition).slice(0, replicaCount).includes(successor)
     if (isNew && this.isDeparting(source))
       this.handoffs.set(addressKey(source), { successor, unrelayed: new Map() })
   }
 
   private isDeparting({ node, partition }: Address): boolean {
-    return !preferenceAfter(this.world.ring, partition).slice(0, this.world.copies).includes(node)
+    return !preferenceAfter(this.world.ring, partition).slice(0, this.world.replicaCount).includes(node)
   }
 
   private noteRequest(envelope: Envelope, key: Key): void {
