@@ -85,7 +85,7 @@ describe("an application's bucket", () => {
       nodes: () => 5,
       untilSettled: async () => world.isSettled,
       async copy(_name, n) {
-        world.replicaCount.push(n)
+        world.copies.push(n)
         world.duringCopy()
       },
       progress: () => {},
@@ -122,7 +122,7 @@ describe("an application's bucket", () => {
     world.isSettled = false
     buckets.set('b', { n: 5 })
     await changes.finish()
-    expect([world.replicaCount, isJoint()]).toEqual([[], true])
+    expect([world.copies, isJoint()]).toEqual([[], true])
 
     world.isSettled = true
     world.duringCopy = () => {
@@ -139,7 +139,7 @@ describe("an application's bucket", () => {
 
     Object.assign(world, { isSettled: true, duringCopy: () => {} })
     await changes.finish()
-    expect([world.replicaCount, isJoint(), world.storedJoint]).toEqual([[5, 5, 5], false, []])
+    expect([world.copies, isJoint(), world.storedJoint]).toEqual([[5, 5, 5], false, []])
   })
 
   test('is copied again if its n changes during the copy', async () => {
@@ -148,7 +148,7 @@ describe("an application's bucket", () => {
     world.duringCopy = () => void buckets.set('b', { n: 5 })
     buckets.set('b', { n: 4 })
     await changes.finish()
-    expect([world.replicaCount, isJoint()]).toEqual([[4, 5], false])
+    expect([world.copies, isJoint()]).toEqual([[4, 5], false])
   })
 
   test.each([[[1]], [[5]], [[5, 1]], [[1, 5]]])(
