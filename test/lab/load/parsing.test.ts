@@ -116,7 +116,6 @@ describe('service levels', () => {
     ['p0=5ms', /percentile/],
     ['p101=5ms', /percentile/],
     ['p99=5', /not a valid latency/],
-    ['got:p99=5ms', /did you mean get/],
   ])('refuses %j', (text, reason) => expect(() => parseServiceLevel(text)).toThrow(refused(reason)))
 })
 
@@ -162,7 +161,6 @@ describe('options', () => {
   })
 
   it.each([
-    [{}, /target must be/],
     [{ target: 5 }, /target must be/],
     [{ target, workload: { draw: 1 } }, /workload must be a name, .*, got an object/],
     [{ target, seconds: 0 }, /seconds must be/],

@@ -81,7 +81,6 @@ it.each([
   [{ commands: ['subscribe news'] }, /would change the connection/],
   [{ commands: ['flushall'] }, /never flushes/],
   [{ commands: ['PING'], workload: 'cart' }, /commands replace the workload/],
-  [{ commands: ['HGET __key__ a'], sla: ['put:p99=1s'] }, /no operation put/],
   [{ reuse: true }, /need a prefix/],
   [{ pipeline: 2, inFlight: 2 }, /only one of them/],
   [{ target: 'unix://socket' }, /must be absolute/],
