@@ -46,6 +46,7 @@ export class LoadProgress {
     targets: readonly string[],
     private readonly settings: ClientSettings,
     private readonly isQuiet: boolean,
+    private readonly isCustom = false,
   ) {
     this.targets = targets.map(withoutCredentials)
   }
@@ -77,10 +78,10 @@ export class LoadProgress {
     const { keys, reuse } = this.settings
     this.done.delete(target)
     if (phase === 'measure') return
-    const shown =
-      phase === 'write'
-        ? `${reuse ? 'reusing' : 'writing'} up to ${perSecond(keys)} keys`
-        : 'verifying the written keys'
+    const [before, after] = this.isCustom
+      ? ['setting up', 'running the checks']
+      : [`${reuse ? 'reusing' : 'writing'} up to ${perSecond(keys)} keys`, 'verifying the written keys']
+    const shown = phase === 'write' ? before : after
     this.say(this.targets.length === 1 ? shown : `${this.targets[target]}  ${shown}`)
   }
 

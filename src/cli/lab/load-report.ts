@@ -70,6 +70,12 @@ function phaseLines(reports: readonly LoadReport[]): string[] {
     ...notes,
     '',
     ...phaseAnswers(reports).flatMap((answer) => foldText(answer, lineWidth)),
+    // The checks of a custom workload say what the events did to its data, which is part of the answer.
+    ...reports.flatMap((report, run) =>
+      report.invariants?.length
+        ? outcomeLines(report).map((line) => `${reports.length > 1 ? `${letterOf(run)} ` : ''}${line}`)
+        : [],
+    ),
   ]
 }
 
@@ -201,15 +207,16 @@ export function problemLines({ verdict, problems }: LoadReport): string[] {
 }
 
 export function verdictLines(report: LoadReport): string[] {
-  const { verdict, problems, warnings } = report
-  const summary =
-    verdict === 'passed'
-      ? "PASSED: every checked read met the target's guarantees"
-      : 'NOT VERIFIED: the target stores nothing'
-  return [
-    ...(problems.length === 0 ? [summary] : problemLines(report)),
-    ...warnings.map((warning) => `WARNING: ${warning}`),
-  ]
+  return [...outcomeLines(report), ...report.warnings.map((warning) => `WARNING: ${warning}`)]
+}
+
+function outcomeLines(report: LoadReport): string[] {
+  const { verdict, problems, invariants } = report
+  if (problems.length > 0) return problemLines(report)
+  if (verdict !== 'passed')
+    return [`NOT VERIFIED: ${invariants ? 'the workload has no checks' : 'the target stores nothing'}`]
+  const held = invariants?.map(({ name }) => name) ?? ["every checked read met the target's guarantees"]
+  return held.map((statement) => `PASSED: ${statement}`)
 }
 
 /** Has one row per step of a stepped rate or per trial of a search, and otherwise none. */
@@ -372,6 +379,10 @@ export function notesOf(report: LoadReport): string[] {
   }
   if (search?.rate !== undefined)
     lines.push(`the highest rate that meets the service level is ${perSecond(search.rate)} per second`)
+  for (const [name, counts] of Object.entries(report.calls ?? {})) {
+    const outcomes = Object.entries(counts).map(([outcome, count]) => `${perSecond(count)} ${outcome}`)
+    lines.push(`calls of ${name} (incl. unmeasured ones): ${outcomes.join(', ')}`)
+  }
   return check === undefined ? lines : [...lines, ...checkLines(check, report.cache !== undefined)]
 }
 

@@ -114,6 +114,9 @@ Measures throughput and latency, and checks every read against the acknowledged 
   unix:///PATH             a server on a Unix socket
   empty:                   responds immediately, to measure the generator itself
 
+A module's own async functions can be the operations. They receive the target's cluster, or without --target, none:
+  export const workload = { setup, operations: { visit: { weight: 9, run: async ({ cluster, random }) => {} } }, checks }
+
 Options:
 ${optionLines(options)}
 
@@ -229,7 +232,7 @@ async function run(args: readonly string[]): Promise<number> {
   for (const path of [csv, html]) if (path !== undefined) checkWritable(path)
   const earlier = compare === undefined ? [] : (await import('./load-html.js')).readReports(compare)
   const mode = { isQuiet: isJson, isSearch: given['search'] === true, http }
-  const reports = await measure(targets.length === 0 ? ['cluster:'] : targets, common, mode)
+  const reports = await measure(targets, common, mode)
   const exitCode = exitCodeOf(reports)
   if (isJson)
     printJson({
@@ -268,20 +271,23 @@ async function warn(warning: string, signal: AbortSignal): Promise<void> {
 
 /** Runs the load. The first Ctrl+C stops it and still produces a report. The second exits immediately. */
 async function measure(
-  targets: readonly string[],
+  given: readonly string[],
   common: CommonOptions,
   { isQuiet, isSearch, http }: { isQuiet: boolean; isSearch: boolean; http: Http | undefined },
 ): Promise<LoadReport[]> {
   const { runByTurns, searchRate } = await import('../../lab/load/index.js')
   const { checkLoadOptions } = await import('../../lab/load/options.js')
-  const { client } = checkLoadOptions({ ...common, target: targets[0] as string })
-  const progress = new LoadProgress(targets, client, isQuiet)
+  const { isCustomSource } = await import('../../lab/load/workload-source.js')
+  const { client, workload } = checkLoadOptions({ ...common, target: given[0] ?? 'cluster:' })
+  const isCustom = await isCustomSource(workload, client.parameters)
+  const targets = given.length > 0 ? given : [isCustom ? 'empty:' : 'cluster:']
+  const progress = new LoadProgress(targets, client, isQuiet, isCustom)
   const interruption = new AbortController()
   const removeHandler = onStopSignal(() => {
     const rest = client.keep
       ? 'the written keys'
       : 'and deleting the written keys (press Ctrl+C again to leave them)'
-    progress.say(`stopping early: verifying ${rest}`)
+    progress.say(`stopping early: ${isCustom ? 'running the checks' : `verifying ${rest}`}`)
     interruption.abort()
   })
   const page = new LoadPage(http)

@@ -11,9 +11,9 @@ export interface Child {
 }
 
 /** `name` says in an error message which process has failed. */
-export function startChild(program: URL, name: string): Child {
+export function startChild(program: URL, name: string, execArgv: string[] = []): Child {
   // The parent's flags may name a script to evaluate, or an inspector port that is taken.
-  const child = fork(program, { serialization: 'advanced', execArgv: [] })
+  const child = fork(program, { serialization: 'advanced', execArgv })
   const died = new Promise<never>((_, reject) => {
     const fail = (reason: string): void => reject(new RingspunError('load-failed', `${name} ${reason}`))
     child.on('error', ({ message }) => fail(`failed: ${message}`))

@@ -35,7 +35,7 @@ import {
   type Samples,
 } from './measured.js'
 import type { WakeUps } from './metronome.js'
-import { isOutageTooLong, outageSampleMs, suspensionMsMin } from './outages.js'
+import { isOutageTooLong, outageMsMax, outageSampleMs, suspensionMsMin } from './outages.js'
 import { addPayload } from './payload.js'
 import { type Session, Slot, type SlotOwner } from './perform.js'
 import type { Outages } from './report.js'
@@ -106,11 +106,12 @@ export interface PartResult {
 }
 
 function typeOf({ operation }: Slot): string {
-  return operation.type === 'command' ? operation.name : operation.type
+  return operation.type === 'command' || operation.type === 'call' ? operation.name : operation.type
 }
 
 export class ClientLoop implements SlotOwner {
-  private readonly free: Slot[] = []
+  private readonly slots: readonly Slot[]
+  private readonly free: Slot[]
   private readonly order: KeyOrder | undefined
   private readonly moment: { elapsedMs: Millis; durationMs: Millis }
   private measured: Measured<Samples>
@@ -138,6 +139,8 @@ export class ClientLoop implements SlotOwner {
   /** The last measured time at which this client is known to have run. */
   private ranAt: Millis
   private isTargetGone = false
+  /** The time at which the loop stops waiting for its last calls. */
+  private abandonAt: Millis | undefined
   private takeUtilization: () => number = () => 0
   private onDone: () => void = () => {}
   /** The first error that the workload threw. */
@@ -155,7 +158,8 @@ export class ClientLoop implements SlotOwner {
     this.firstSecond = Math.floor(fromMs / 1000)
     this.second = this.firstSecond - Math.ceil(warmUpMs / 1000)
     this.secondBegan = startAt + fromMs - warmUpMs
-    for (let i = 0; i < settings.inFlight; i++) this.free.push(new Slot(settings.session, this))
+    this.slots = Array.from({ length: settings.inFlight }, () => new Slot(settings.session, this))
+    this.free = [...this.slots]
   }
 
   /** Settles only after the last operation completes, even if the workload throws, so no write follows. */
@@ -206,6 +210,7 @@ export class ClientLoop implements SlotOwner {
   /** Failures use up a quota very slowly, so a counted run must not wait for a target that is gone. */
   private sampleOutage(time: Millis): void {
     this.noteRunning(time)
+    if (this.isFinished || time >= this.endAt) this.abandonCalls(time)
     if (this.second < 0) return
     const { session, quota, plannedFaults } = this.settings
     session.meter.sample(time, time < this.endAt)
@@ -213,6 +218,15 @@ export class ClientLoop implements SlotOwner {
     if (!isOutageTooLong(session.meter.currentMs, time - this.startAt, plannedFaults)) return
     this.isTargetGone = true
     this.end()
+  }
+
+  /** Every request has a timeout, but a function of the user may never end. */
+  private abandonCalls(time: Millis): void {
+    this.abandonAt ??= time + outageMsMax
+    if (time < this.abandonAt) return
+    const message = `it had not ended ${outageMsMax / 1000} s after the run`
+    for (const { operation } of this.slots)
+      if (operation?.type === 'call') operation.fail?.({ code: 'abandoned', message })
   }
 
   /**
@@ -248,7 +262,7 @@ export class ClientLoop implements SlotOwner {
     const type = typeOf(slot)
     this.record(measured.latencies, type, ended - intended)
     this.record(measured.serviceTimes, type, ended - sent)
-    if (type === 'fill' || (type === 'get' && workload.isCache)) {
+    if (operation.type === 'fill' || (operation.type === 'get' && workload.isCache)) {
       const outcome = slot.payload.hits > 0 ? 'hit' : 'miss'
       this.record(measured.lookups, outcome, ended - intended)
       this.record(measured.lookupServiceTimes, outcome, ended - sent)
@@ -256,7 +270,7 @@ export class ClientLoop implements SlotOwner {
         this.record(measured.lookupServiceTimes, 'missWithoutOrigin', ended - sent - slot.originWaitMs)
     }
     recorder?.record(type, ended - intended)
-    addPayload(measured.payloads, type, slot.payload)
+    if (operation.type !== 'call') addPayload(measured.payloads, type, slot.payload)
     if (schedule !== undefined) this.noteArrival(slot)
     this.notePhase(slot, true)
     try {

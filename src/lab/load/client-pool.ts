@@ -69,6 +69,8 @@ export function controlOf(remote: Remote<ClientControl>, died: Promise<never>): 
     recover: (recovery) => notify(remote.recover(recovery)),
     end: () => notify(remote.end()),
     check: (hasEvicted, isTargetGone) => call(remote.check(hasEvicted, isTargetGone)),
+    tally: () => call(remote.tally()),
+    runChecks: (calls) => call(remote.runChecks(calls)),
     close: (cleaning) => call(remote.close(cleaning)),
   }
 }

@@ -4,7 +4,7 @@ import type { MessagePort } from 'node:worker_threads'
 import { type Endpoint, expose } from 'comlink'
 import '../../runtime/threads/control.js'
 import type { Millis } from '../../base/units.js'
-import { Client, type ClientControl, type ClientParts } from './client.js'
+import { type CleanupScope, Client, type ClientParts } from './client.js'
 import type { Address } from './targets/connection.js'
 import { connectTo } from './targets/open.js'
 import { makeWorkload } from './workload-source.js'
@@ -20,34 +20,23 @@ export interface ClientTask extends Omit<ClientParts, 'makeWorkload' | 'connect'
 
 /** Runs a client, and resolves when it is closed. */
 export function runClient({ workload, address, port, metronome, ...parts }: ClientTask): Promise<void> {
-  const own = new Client({
-    ...parts,
-    makeWorkload: (made) => makeWorkload(workload, parts.settings.templates, made),
-    connect: (bucket) => connectTo(address, bucket),
-  })
-  metronome?.on('message', (sentAt: Millis) => own.tick(sentAt))
   return new Promise((resolve) => {
-    const control: ClientControl = {
-      prepare: () => own.prepare(),
-      preload: () => own.preload(),
-      confirm: () => own.confirm(),
-      startWarmUp: (source) => own.startWarmUp(source),
-      endWarmUp: () => own.endWarmUp(),
-      run: (part, reportSecond) => own.run(part, reportSecond),
-      recover: (recovery) => own.recover(recovery),
-      end: () => own.end(),
-      check: (hasEvicted, isTargetGone) => own.check(hasEvicted, isTargetGone),
-      close: async (cleaning) => {
-        try {
-          await own.close(cleaning)
-        } finally {
+    class ThreadClient extends Client {
+      override close(cleaning: CleanupScope): Promise<void> {
+        return super.close(cleaning).finally(() => {
           metronome?.close()
           // The response to `close` must be sent before the task ends.
           setImmediate(resolve)
-        }
-      },
+        })
+      }
     }
-    expose(control, port as unknown as Endpoint)
+    const own = new ThreadClient({
+      ...parts,
+      makeWorkload: (made) => makeWorkload(workload, parts.settings.templates, made),
+      connect: (bucket) => connectTo(address, bucket),
+    })
+    metronome?.on('message', (sentAt: Millis) => own.tick(sentAt))
+    expose(own, port as unknown as Endpoint)
     port.start()
   })
 }

@@ -21,6 +21,8 @@ import {
   shareRandomOf,
   warmUpScheduleOf,
 } from './client-settings.js'
+import { CustomRun, type Tally } from './custom-run.js'
+import type { Calls } from './custom-workload.js'
 import { EventPhases, type Recovery } from './event-phases.js'
 import { overrideProperties } from './explicit-settings.js'
 import type { IntervalRecorder } from './histogram-log.js'
@@ -36,6 +38,7 @@ import { WakeUps } from './metronome.js'
 import { optionError } from './option-error.js'
 import { OutageMeter } from './outages.js'
 import type { Session } from './perform.js'
+import type { Invariant } from './report.js'
 import { Steps } from './steps.js'
 import type { Connection } from './targets/connection.js'
 import { ThrowawayKeys, throwawayKeysMax } from './throwaway-keys.js'
@@ -59,13 +62,13 @@ export interface Prepared extends Pick<Connection, 'stores' | 'guarantees'> {
 }
 
 /** Which keys a client deletes on closing: all the run's keys, only those no other client knows, or none. */
-type CleanupScope = 'all' | 'own' | 'none'
+export type CleanupScope = 'all' | 'own' | 'none'
 
 /** Drives a client through the phases of a run, in the order listed. Calls may come from another thread. */
 export interface ClientControl {
   /** Creates the workload and connects to the target, but writes no key. */
   prepare(): Promise<Prepared>
-  /** Writes the initial entries, or reads those of an earlier run. */
+  /** Writes the initial entries, reads those of an earlier run, or opens and sets up a custom workload. */
   preload(): Promise<KeptKeys>
   /** Reads the written keys once. Call it only for a verified run. */
   confirm(): Promise<void>
@@ -80,6 +83,9 @@ export interface ClientControl {
   end(): void
   /** Reads back a share of the keys. Call it only for a verified run, and after all clients have stopped. */
   check(hasEvicted: boolean, isTargetGone: boolean): Promise<Findings>
+  /** Returns the results of a custom workload's calls. Call it, like `runChecks`, after `run` has ended. */
+  tally(): Promise<Tally>
+  runChecks(calls: Calls): Promise<Invariant[]>
   close(cleaning: CleanupScope): Promise<void>
 }
 
@@ -139,7 +145,11 @@ export class Client implements ClientControl {
     if (settings.latenciesFrom === 'release') this.wakeUps = new WakeUps()
     this.shareRandom = shareRandomOf(settings, client)
     this.initial = new InitialKeys(this.workload, settings, client, this.session)
-    const { stores, guarantees, properties } = this.connection
+    // A custom workload chooses its own buckets, of which the generator knows nothing.
+    const isCustom = this.workload instanceof CustomRun
+    const { guarantees } = this.connection
+    const stores = this.connection.stores && !isCustom
+    const properties = isCustom ? undefined : this.connection.properties
     const { note, operationTypes: types, grows, isCache = false } = this.workload
     const entryBytes = grows ? undefined : this.initial.entryBytes
     const hasInitialKeys = this.workload.initial !== undefined
@@ -147,6 +157,8 @@ export class Client implements ClientControl {
   }
 
   async preload(): Promise<KeptKeys> {
+    const { workload, connection } = this
+    if (workload instanceof CustomRun) await withWorkloadErrors(() => workload.open(connection.cluster))
     const loads = Array.from({ length: initialInFlight }, () => this.initial.load(() => this.isEnding))
     await withWorkloadErrors(() => allOrStop(loads, () => this.end()))
     return this.initial.kept
@@ -159,6 +171,16 @@ export class Client implements ClientControl {
   async startWarmUp(source: string | undefined): Promise<void> {
     const { client, settings, memory } = this.parts
     const { connection } = this
+    if (this.workload instanceof CustomRun) {
+      const { warmUp: workload } = this.workload
+      this.warmUp = {
+        workload,
+        keys: 0,
+        writes: false,
+        session: this.newSession(connection, workload, undefined),
+      }
+      return
+    }
     const warmUp = await makeWarmUpWorkload({ source, workload: this.workload, connection, settings, client })
     const { workload, keys, writes } = warmUp
     // This ledger only gets its code compiled. Its findings are meaningless, because keys share their names.
@@ -281,6 +303,14 @@ export class Client implements ClientControl {
       hasEvicted,
       isTargetGone,
     })
+  }
+
+  async tally(): Promise<Tally> {
+    return (this.workload as CustomRun).tally
+  }
+
+  runChecks(calls: Calls): Promise<Invariant[]> {
+    return (this.workload as CustomRun).runChecks(calls)
   }
 
   async close(cleaning: CleanupScope): Promise<void> {

@@ -1,6 +1,15 @@
 // The public exports of `ringspun/load`.
 
 export type { Arrivals, Rate } from './arrivals.js'
+export type {
+  CallCounts,
+  Calls,
+  CheckContext,
+  CustomWorkload,
+  OperationFunction,
+  WeightedOperation,
+  WorkloadContext,
+} from './custom-workload.js'
 export { runByTurns, runLoad } from './load.js'
 export type { Kind, Latencies, Percentile, Versions } from './measured.js'
 export type { LoadOptions, OnRow, Phase } from './options.js'
@@ -9,6 +18,7 @@ export type {
   Check,
   EventPhase,
   EventReport,
+  Invariant,
   LoadReport,
   MeasuredBucket,
   Outages,

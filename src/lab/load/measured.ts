@@ -193,7 +193,7 @@ export function resetMeasured(measured: Measured<Samples>): void {
 
 const examplesMax = 10
 
-export function noteWrong(measured: Measured<Samples>, reason: string): void {
+export function noteWrong(measured: Pick<Measured, 'wrong' | 'wrongExamples'>, reason: string): void {
   measured.wrong++
   if (measured.wrongExamples.length < examplesMax) measured.wrongExamples.push(reason)
 }

@@ -21,16 +21,17 @@ import {
 import { isRedisUrl, parseRedisUrl } from '../../redis-client/address.js'
 import { type Arrivals, checkArrivals } from './arrivals.js'
 import type { ClientSettings } from './client-settings.js'
+import { isCustom } from './custom-workload.js'
 import { eventTimesOf } from './event-phases.js'
 import { type LoadEvent, parseEvent } from './events.js'
 import { withTargetSettings } from './explicit-settings.js'
 import { optionError } from './option-error.js'
 import { plannedFaultsOf } from './outages.js'
 import type { Row } from './report.js'
-import { levelTypeOf, parseServiceLevel, type ServiceLevel } from './service-level.js'
+import { parseServiceLevel, type ServiceLevel } from './service-level.js'
 import { prefixFor, type TargetInput, type TargetSettings } from './targets/connection.js'
 import type { Workload, WorkloadKind } from './workload.js'
-import { findYcsbFile, parseWorkload, workloadDefault } from './workload-source.js'
+import { findYcsbFile, parseWorkload, type WorkloadSource, workloadDefault } from './workload-source.js'
 import { commandsWorkload, parseTemplate } from './workloads/commands.js'
 
 /** Receives one second's metrics, and the latencies of its successful operations in nanoseconds. */
@@ -41,16 +42,17 @@ export interface LoadOptions {
   /**
    * What to put under load: an open cluster, the options for a temporary cluster, or a URL. `'cluster:'`
    * opens a cluster with default options, `'cache:?memory=64mb'` opens a shared cache, and `'empty:'`
-   * responds immediately, which measures the generator's own overhead.
+   * responds immediately, which measures the generator's own overhead. Only a custom workload that uses no
+   * cluster can do without a target.
    */
-  readonly target: TargetInput
+  readonly target?: TargetInput
   /**
    * The name of a built-in workload (see `ringspun load --list`), or the path of a YCSB workload file or of a
    * module that exports `workload`, optionally with parameters: `'cart:robots=0.1'`. A workload object runs
    * in the calling thread, because functions cannot be sent to other threads.
    * @defaultValue 'ycsb-a'
    */
-  readonly workload?: string | Workload | WorkloadKind
+  readonly workload?: WorkloadSource
   /** The workload's parameters, as listed by `ringspun load --list`. */
   readonly parameters?: Readonly<Record<string, string | number>>
   /**
@@ -225,11 +227,11 @@ function checkWorkload(
     return { workload: parsed.workload, parameters: { ...parsed.parameters, ...parameters } }
   }
   const { draw, make } = (workload ?? {}) as Partial<Workload & WorkloadKind>
-  if (typeof draw === 'function' || typeof make === 'function')
+  if (typeof draw === 'function' || typeof make === 'function' || isCustom(workload))
     return { workload: workload as Workload, parameters }
   throw invalidOption(
     'workload',
-    'a name, the path of a module, or an object with a draw or make function',
+    'a name, the path of a module, or an object with operations, or with a draw or make function',
     workload,
   )
 }
@@ -237,7 +239,9 @@ function checkWorkload(
 export interface RunSettings extends Required<Pick<LoadOptions, 'onPhase' | 'onRow' | 'onWarning'>> {
   readonly client: ClientSettings
   readonly target: TargetSettings
-  readonly workload: string | Workload | WorkloadKind
+  readonly workload: WorkloadSource
+  /** Set by the run once it has loaded a custom workload, whose checks replace the verification. */
+  readonly custom?: { readonly runsChecks: boolean }
   /** Whether the run warms up on throwaway keys, instead of running its workload for `warmUpMs`. */
   readonly hasDefaultWarmUp: boolean
   readonly allowEvictions: boolean
@@ -265,7 +269,6 @@ function withFileDefaults(
     }),
     ...(target > 0 && { arrivals: `fixed:${target}` }),
     ...Object.fromEntries(given),
-    target: options.target,
   }
 }
 
@@ -308,7 +311,6 @@ function checkCombination(client: ClientSettings, workload: RunSettings['workloa
 
 export function checkLoadOptions(given: LoadOptions): RunSettings {
   checkOptionNames(given)
-  loadShape.target('target', given.target)
   if (given.processes !== undefined && given.threads !== undefined)
     throw optionError('processes', 'each client process has one thread: set either processes or threads')
   const templates = (given.commands ?? []).map(parseTemplate)
@@ -340,7 +342,7 @@ export function checkLoadOptions(given: LoadOptions): RunSettings {
     arrivals: arrivals === undefined ? undefined : checkArrivals(arrivals),
     latenciesFrom: options.latenciesFrom ?? 'due',
     keys,
-    ...withTargetSettings(given.target, workload, { parameters, bucket: options.bucket ?? {} }),
+    ...withTargetSettings(given.target ?? 'empty:', workload, { parameters, bucket: options.bucket ?? {} }),
     plannedFaults: plannedFaultsOf(events),
     eventTimes: eventTimesOf(events),
   }
@@ -350,8 +352,7 @@ export function checkLoadOptions(given: LoadOptions): RunSettings {
   if (late !== undefined) {
     throw optionError('events', `event ${JSON.stringify(late.text)}: the run ends after ${seconds} seconds`)
   }
-  const types = templates.length === 0 ? undefined : templates.map(({ name }) => levelTypeOf(name))
-  const levels = sla.map((text) => parseServiceLevel(text, types))
+  const levels = sla.map(parseServiceLevel)
   const hasDefaultWarmUp = !isCounted && options.warmUpSeconds === undefined
   const rules = { hasDefaultWarmUp, allowEvictions: options.allowEvictions === true, events, sla: levels }
   return { client, target, workload, ...rules, onPhase, onRow, onWarning }

@@ -14,7 +14,14 @@ import type { OutageMeter } from './outages.js'
 import { countLookup, countRecord, countReply, newPayload, resetPayload } from './payload.js'
 import { type Connection, type Found, failureOf, type Loaded, type Scanned } from './targets/connection.js'
 import { forward } from './targets/in-process.js'
-import { asWorkloadError, Command, type Operation, workloadError } from './workload.js'
+import {
+  type AnyOperation,
+  asWorkloadError,
+  type Call,
+  Command,
+  type Operation,
+  workloadError,
+} from './workload.js'
 
 /** The parts that all slots of a client share. */
 export interface Session {
@@ -46,7 +53,7 @@ export function performOnce(session: Session, operation: Operation): Promise<Slo
 }
 
 export class Slot implements Receiver<unknown> {
-  operation: Operation | Command = { type: 'get', key: '' }
+  operation: AnyOperation = { type: 'get', key: '' }
   /** When the operation was due and when it got this slot. The owner sets both. */
   intended: Millis = Number.NaN
   began: Millis = Number.NaN
@@ -69,7 +76,7 @@ export class Slot implements Receiver<unknown> {
     private readonly owner: SlotOwner,
   ) {}
 
-  perform(operation: Operation | Command): void {
+  perform(operation: AnyOperation): void {
     this.operation = operation
     this.found = undefined
     this.originWaitMs = 0
@@ -78,7 +85,8 @@ export class Slot implements Receiver<unknown> {
     this.session.meter.sent++
     try {
       if (operation instanceof Command) this.command(operation)
-      else this.start(operation)
+      else if (operation?.type === 'call' && 'start' in operation) this.call(operation)
+      else this.start(operation as Operation)
     } catch (error) {
       this.reject(error)
     }
@@ -120,6 +128,11 @@ export class Slot implements Receiver<unknown> {
     if (this.request === 'read' || this.request === 'read-through') ledger?.cancelRead(this.ticket)
     if (this.request === 'write') ledger?.endWrite(this.ticket, failureOf(error).outcome, this.ended)
     this.owner.failed(this, error)
+  }
+
+  private call(call: Call): void {
+    this.sent = now()
+    call.start(this)
   }
 
   private command(command: Command): void {

@@ -1,10 +1,13 @@
 // Compares a workload with its target before anything is written. It refuses a run that cannot do what was
 // asked, or that may displace other data without permission.
 
+import { closest } from '../../base/closest.js'
 import type { Prepared } from './client.js'
+import { kinds } from './measured.js'
 import { optionError } from './option-error.js'
 import type { RunSettings } from './options.js'
 import type { ServerReport } from './report.js'
+import { levelTypeOf } from './service-level.js'
 import type { Target } from './targets/connection.js'
 import { throwawayKeysMax, throwawayValueBytesMax } from './throwaway-keys.js'
 
@@ -19,12 +22,10 @@ export function refuseUnfitRun(
   isCache: boolean,
 ): void {
   const { sla, client, target } = settings
-  const types = [...new Set(prepared.flatMap((each) => each.types ?? []))]
-  for (const { kind, text } of sla) {
-    if (kind === undefined || types.length === 0 || types.includes(kind)) continue
-    const reason = `the workload has no ${kind} operations, only ${types.join(' and ')}`
-    throw optionError('sla', `service level ${JSON.stringify(text)}: ${reason}`)
-  }
+  const declared = [...new Set(prepared.flatMap((each) => each.types ?? []))]
+  const rows = declared.length > 0 ? declared : client.templates.map(({ name }) => name)
+  refuseUnknownOperations(sla, rows.length > 0 ? rows.map(levelTypeOf) : kinds)
+  const types = settings.custom ? [] : declared
   if (isCache && types.includes('scan'))
     throw optionError(
       'workload',
@@ -48,6 +49,16 @@ export function refuseUnfitRun(
       'target',
       `${risk}: use fewer --keys or a server with more room, or pass --allow-evictions`,
     )
+}
+
+function refuseUnknownOperations(sla: RunSettings['sla'], names: readonly string[]): void {
+  for (const { kind, text } of sla) {
+    if (kind === undefined || names.includes(kind)) continue
+    const near = closest(kind, names)
+    const known = near === undefined ? `only ${[...new Set(names)].join(' and ')}` : `did you mean ${near}?`
+    const reason = `the workload has no ${kind} operations, ${known}`
+    throw optionError('sla', `service level ${JSON.stringify(text)}: ${reason}`)
+  }
 }
 
 /** Compared runs that overwrite each other's keys would each accuse the server of losing writes. */

@@ -4,6 +4,7 @@
 import { expose, wrap } from 'comlink'
 import { canMapMemory } from '../../base/system/shared-memory.js'
 import { MemoryFile, nameOf } from '../../base/system/shared-pages.js'
+import { loaderFlags } from '../../runtime/threads/thread-flags.js'
 import { startChild } from './child-process.js'
 import type { ClientControl } from './client.js'
 import type { PartResult, ReportSecond } from './client-loop.js'
@@ -50,7 +51,7 @@ function shareLedger(memory: LedgerMemory): { file: MemoryFile; ledger: ProcessT
 
 function startProcess(task: ProcessTask): { control: ClientControl; pid: number; stop(): Promise<void> } {
   const program = new URL('./client-process.js', import.meta.url)
-  const { child, died, stop } = startChild(program, 'a client process of the load generator')
+  const { child, died, stop } = startChild(program, 'a client process of the load generator', loaderFlags())
   child.send?.(task, () => {})
   const remote = wrap<ClientControl & { run(part: Part): Promise<PartResult> }>(
     processEndpoint(child, 'control'),

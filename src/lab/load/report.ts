@@ -3,6 +3,7 @@
 import type { Millis } from '../../base/units.js'
 import type { BucketProperties } from '../../client/api/api.js'
 import type { Arrivals } from './arrivals.js'
+import type { Calls } from './custom-workload.js'
 import type { Action } from './events.js'
 import type { Kind, Latencies, Percentile, Versions } from './measured.js'
 import type { Payload } from './payload.js'
@@ -138,6 +139,14 @@ export interface Check {
   readonly staleReads: number
   /** Whether the target's guarantees allow stale reads: if r + w <= n, or if a node failed or was slow. */
   readonly allowsStaleReads: boolean
+}
+
+/** The result of one check of a custom workload. */
+export interface Invariant {
+  /** The check's key in the workload's `checks`. */
+  readonly name: string
+  /** Why the check failed. Undefined if it holds. */
+  readonly problem: string | undefined
 }
 
 export interface EventReport {
@@ -328,10 +337,14 @@ export interface LoadReport {
   readonly sla: readonly ServiceLevelResult[]
   /** The result of the verification. Undefined for `empty:`, with `commands`, and with `verify: false`. */
   readonly check: Check | undefined
+  /** For a custom workload, how the calls of each operation ended, including those of the warm-up. */
+  readonly calls?: Calls
+  /** For a custom workload, the results of its checks, which take the place of `check`. */
+  readonly invariants?: readonly Invariant[]
   readonly verdict: Verdict
   /**
    * One sentence per reason why the run did not pass, such as lost writes, failed operations or a missed
-   * service level. For the target `empty:`, the lack of verification is not listed.
+   * service level. For `empty:` and for a workload without checks, the lack of verification is not listed.
    */
   readonly problems: readonly string[]
   /** Caveats that do not affect the verdict, such as a generator that limited the result. */

@@ -17,6 +17,7 @@ import { warmUpPart } from './client-settings.js'
 import { persistenceOf } from './comparison.js'
 import { withLimitRemedy } from './connection-limit.js'
 import { TargetCpuMeter } from './cpu-time.js'
+import { sumOfTallies } from './custom-run.js'
 import { EventPhases } from './event-phases.js'
 import { EventTimers } from './event-timers.js'
 import type { HistogramLog } from './histogram-log.js'
@@ -40,11 +41,27 @@ import { Totals } from './totals.js'
 import { judgeRun } from './verdict.js'
 import { wallOffset } from './wall-offset.js'
 import { coldCacheWarnings, needsMoreWarmUp, warmUpRoundSeconds, warmUpWarnings } from './warm-up.js'
-import { findWorkload } from './workload-source.js'
+import { isCustomSource } from './workload-source.js'
 
 /** A part starts after this delay, so that all clients can start at the same moment. */
 const leadMs: Millis = 20
 const pollMs: Millis = 1_000
+
+/** Loads the workload, so that an unknown or invalid one fails before anything is opened. */
+async function withWorkloadLoaded(settings: RunSettings, hasTarget: boolean): Promise<RunSettings> {
+  const { workload, client } = settings
+  if (await isCustomSource(workload, client.parameters))
+    return {
+      ...settings,
+      client: { ...client, isVerified: false },
+      custom: { runsChecks: client.isVerified },
+    }
+  if (hasTarget) return settings
+  throw optionError(
+    'target',
+    'target must be a cluster, its options, or a URL, unless the workload is a custom one',
+  )
+}
 
 export class LoadRun {
   private readonly clients: readonly ClientControl[]
@@ -99,14 +116,11 @@ export class LoadRun {
   }
 
   static async open(options: LoadOptions): Promise<LoadRun> {
-    const settings = checkLoadOptions(options)
-    // An unknown workload fails before anything is opened.
-    if (typeof settings.workload === 'string' && settings.client.templates.length === 0)
-      await findWorkload(settings.workload, settings.client.parameters)
+    const settings = await withWorkloadLoaded(checkLoadOptions(options), options.target !== undefined)
     const { histogramLog: path } = options
     const log = path === undefined ? undefined : new (await import('./histogram-log.js')).HistogramLog(path)
     const hasEvents = settings.events.length > 0
-    const target = await openTarget(options.target, settings.target, hasEvents).catch((error) => {
+    const target = await openTarget(options.target ?? 'empty:', settings.target, hasEvents).catch((error) => {
       throw withLimitRemedy(error, false)
     })
     let metronome: Metronome | undefined
@@ -222,8 +236,8 @@ export class LoadRun {
   }
 
   /**
-   * Runs the default warm-up, unless it has already run. It leaves the run's workload and keys as they were.
-   * A warm-up that the user asked for belongs to the first measured part instead.
+   * Runs the default warm-up, unless it has already run. It leaves the run's workload and keys as they were,
+   * except for a custom workload. A warm-up that the user asked for belongs to the first measured part instead.
    */
   async warmUp(): Promise<void> {
     if (!this.isWarmUpDue || this.isEnded) return
@@ -308,12 +322,14 @@ export class LoadRun {
       events,
       phases: this.phases?.report(events, measured.seconds * 1000),
       check,
+      ...(await this.customResults()),
     }
     const unchecked =
       client.templates.length > 0
         ? 'the generator cannot know the correct replies to command templates'
         : 'verification was turned off'
-    const { verdict, problems, warnings } = judgeRun(report, prepared.stores ? unchecked : undefined)
+    const isVerifiable = prepared.stores || this.settings.custom?.runsChecks === false
+    const { verdict, problems, warnings } = judgeRun(report, isVerifiable ? unchecked : undefined)
     const startsEmpty = client.warmUpMs === 0 && !client.reuse && !prepared.hasInitialKeys
     return {
       ...report,
@@ -326,6 +342,18 @@ export class LoadRun {
         ...this.optionWarnings(prepared, events),
       ],
     }
+  }
+
+  /** Runs the checks of a custom workload, and returns the fields of the report that only it has. */
+  private async customResults(): Promise<Partial<LoadReport>> {
+    const { custom } = this.settings
+    if (custom === undefined) return {}
+    const tally = sumOfTallies(await Promise.all(this.clients.map((client) => client.tally())))
+    const invariants = custom.runsChecks
+      ? await (this.clients[0] as ClientControl).runChecks(tally.calls)
+      : []
+    const hasNoTarget = this.target.address?.type === 'empty'
+    return { ...tally, invariants, ...(hasNoTarget && { targetDescription: 'whatever the workload calls' }) }
   }
 
   /** A cluster to which this process is only attached may run in a holder, whose CPU time is unknown. */

@@ -75,7 +75,8 @@ function nextRate(low: number, high: number): number {
 }
 
 /** Overload explains failed operations, but not these faults. */
-function isBroken({ check, wrong }: LoadReport): boolean {
+function isBroken({ check, wrong, invariants = [] }: LoadReport): boolean {
+  if (invariants.some(({ problem }) => problem !== undefined)) return true
   return wrong > 0 || (check !== undefined && check.lost + check.unreadable > 0)
 }
 

@@ -2,10 +2,9 @@
 // which it must be met. A request that failed or was never sent counts as infinitely slow.
 
 import type { RecordableHistogram } from 'node:perf_hooks'
-import { closest } from '../../base/closest.js'
 import type { Millis } from '../../base/units.js'
 import { parseDuration } from './events.js'
-import { kinds, millisAt } from './measured.js'
+import { millisAt } from './measured.js'
 import { optionError } from './option-error.js'
 import { percentileInterval, straddles } from './sampling-error.js'
 
@@ -27,7 +26,7 @@ export function levelTypeOf(row: string): string {
   return row.replace(/\s.*/s, '').toLowerCase()
 }
 
-export function parseServiceLevel(text: string, types: readonly string[] = kinds): ServiceLevel {
+export function parseServiceLevel(text: string): ServiceLevel {
   const refuse = (reason: string): never => {
     throw optionError('sla', `service level ${JSON.stringify(text)}: ${reason}; write it like ${form}`)
   }
@@ -36,12 +35,6 @@ export function parseServiceLevel(text: string, types: readonly string[] = kinds
   const [, type, point = '', most = '', rate] =
     shape.exec(text.replaceAll(' ', '')) ?? refuse('the format is invalid')
   const kind = type?.toLowerCase()
-  if (kind !== undefined && !types.includes(kind)) {
-    const near = closest(kind, types)
-    refuse(
-      `there is no operation ${kind}${near === undefined ? `, only ${types.join(', ')}` : `, did you mean ${near}?`}`,
-    )
-  }
   const percentile = point === 'max' ? 100 : Number(point.slice(1))
   if (!(percentile > 0 && percentile <= 100)) refuse('a percentile must be above 0 and at most 100')
   const msMax = parseDuration(most) ?? refuse(`${most} is not a valid latency`)

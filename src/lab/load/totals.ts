@@ -141,7 +141,7 @@ export class Totals {
       queued: this.queued,
       versions: sum.versions,
       payloads: sum.payloads,
-      originLoads: sum.latencies['fill'] === undefined ? undefined : sum.originLoads,
+      originLoads: sum.payloads['fill'] === undefined ? undefined : sum.originLoads,
       wrong: sum.wrong,
       wrongExamples: sum.wrongExamples,
       processor: {

@@ -1,8 +1,8 @@
 // Judges a run from its measurements and its verification, and warns when the result says more about the
 // generator than about the target.
 //
-// Invariant: a run passes only if a read has confirmed a write, and nothing contradicts the target's
-// guarantees.
+// Invariant: a run passes only if a read has confirmed a write or the workload's own checks hold, and nothing
+// contradicts the target's guarantees.
 
 import { busyMachineWarning } from './busy-machine.js'
 import { type Kind, kinds } from './measured.js'
@@ -48,7 +48,8 @@ export function judgeRun(report: Evidence, unchecked: string | undefined): Judge
   if (isMostlyUnsent(report))
     doubts.push(`${describeUnsent(report)}, so the target did not get the requested load`)
   if (doubts.length > 0) return { verdict: 'not-verified', problems: doubts, warnings }
-  return { verdict: report.check === undefined ? 'not-verified' : 'passed', problems, warnings }
+  const isChecked = report.check !== undefined || Boolean(report.invariants?.length)
+  return { verdict: isChecked ? 'passed' : 'not-verified', problems, warnings }
 }
 
 /**
@@ -87,6 +88,8 @@ function failuresOf(report: Evidence): string[] {
     const example = check.examples[check.lost]
     problems.push(`${check.unreadable} keys could not be read back${example ? `: ${example}` : ''}`)
   }
+  for (const { name, problem } of report.invariants ?? [])
+    if (problem !== undefined) problems.push(`the check "${name}" does not hold: ${problem}`)
   if (wrong > 0) problems.push(`${wrong} results were wrong: ${wrongExamples[0]}`)
   for (const { text, error } of events) if (error !== undefined) problems.push(`event "${text}": ${error}`)
   const scope = outages.longestMs > 0 ? ', counting the outage,' : ''

@@ -1,7 +1,8 @@
 // Chooses the workload of the default warm-up: a second instance of the run's workload if creating one has no
-// side effects, and otherwise a built-in workload that sends similar requests.
+// side effects, and otherwise a built-in workload that sends similar requests. A custom
+// workload does not use it, because nothing else resembles its functions.
 //
-// Invariant: the warm-up runs no code of the user and reads no trace. It writes only if the run may write.
+// Invariant: this warm-up runs no code of the user and reads no trace. It writes only if the run may write.
 
 import { type ClientSettings, randomOf } from './client-settings.js'
 import type { Connection } from './targets/connection.js'

@@ -2,10 +2,12 @@
 
 import { pathToFileURL } from 'node:url'
 import { closest } from '../../base/closest.js'
+import { CustomRun } from './custom-run.js'
+import { type AnyCustomWorkload, isCustom, operationsOf } from './custom-workload.js'
 import { optionError } from './option-error.js'
 import type { AnyWorkload, Workload, WorkloadKind, WorkloadSettings } from './workload.js'
 import { cache, diurnal, facebook, hotKey } from './workloads/cache.js'
-import { makeCommands, type Template } from './workloads/commands.js'
+import { commandsWorkload, makeCommands, type Template } from './workloads/commands.js'
 import { unknownParameter } from './workloads/parameters.js'
 import { cart, catalogue, session } from './workloads/services.js'
 import { ycsb } from './workloads/ycsb.js'
@@ -14,6 +16,9 @@ import { readYcsbFile, type YcsbFile } from './workloads/ycsb-file.js'
 export const workloadDefault = 'ycsb-a'
 
 type Parameters = Readonly<Record<string, string | number>>
+
+/** A workload as the user gives it: a name, a path or an object. */
+export type WorkloadSource = string | Workload | WorkloadKind | AnyCustomWorkload
 
 /** Splits a string such as `cart:robots=0.1,users=50` into the workload and its parameters. */
 export function parseWorkload(text: string): { workload: string; parameters: Parameters } {
@@ -31,22 +36,28 @@ export function parseWorkload(text: string): { workload: string; parameters: Par
 
 /** Creates one client's workload. Command templates take the place of `source`. */
 export async function makeWorkload(
-  source: string | Workload | WorkloadKind,
+  source: WorkloadSource,
   templates: readonly Template[],
   settings: WorkloadSettings,
 ): Promise<AnyWorkload> {
   if (templates.length > 0) return makeCommands(settings, templates)
   const found = typeof source === 'string' ? await findWorkload(source, settings.parameters) : source
+  if (isCustom(found)) return new CustomRun(found, settings)
   return 'make' in found ? found.make(settings) : found
 }
 
-/** A built-in workload takes precedence over a file of the same name. */
+/** A built-in workload takes precedence over a file of the same name. Code can look like YCSB properties. */
 export function findYcsbFile(source: string, parameters: Parameters): YcsbFile | undefined {
-  return Object.hasOwn(workloads, source) ? undefined : readYcsbFile(source, parameters)
+  return Object.hasOwn(workloads, source) || /\.[cm]?[jt]s$/.test(source)
+    ? undefined
+    : readYcsbFile(source, parameters)
 }
 
 /** `source` is a built-in workload's name, or the path of a YCSB file or a module that exports `workload`. */
-export async function findWorkload(source: string, parameters: Parameters): Promise<WorkloadKind> {
+export async function findWorkload(
+  source: string,
+  parameters: Parameters,
+): Promise<WorkloadKind | AnyCustomWorkload> {
   const file = findYcsbFile(source, parameters)
   if (file !== undefined) return file.kind
   const kind = /[./\\]/.test(source) ? await load(source) : named(source)
@@ -56,13 +67,25 @@ export async function findWorkload(source: string, parameters: Parameters): Prom
   return kind
 }
 
-async function load(source: string): Promise<WorkloadKind> {
-  const found = await import(pathToFileURL(source).href).catch((cause: unknown) => {
-    throw optionError('workload', `cannot load the workload ${source}: ${(cause as Error).message}`, cause)
+async function load(source: string): Promise<WorkloadKind | AnyCustomWorkload> {
+  const found = await import(pathToFileURL(source).href).catch((cause: NodeJS.ErrnoException) => {
+    const needsTypes = cause?.code === 'ERR_UNKNOWN_FILE_EXTENSION' && /\.[cm]?ts$/.test(source)
+    const reason = needsTypes
+      ? `Node.js ${process.versions.node} does not run TypeScript: use Node.js 22.18 or later, or compile the file first`
+      : cause?.message
+    throw optionError('workload', `cannot load the workload ${source}: ${reason}`, cause)
   })
-  const workload = found.workload as Partial<WorkloadKind> | undefined
-  if (typeof workload?.make === 'function') return workload as WorkloadKind
-  throw optionError('workload', `${source} must export a workload: export const workload = { about, make }`)
+  // The exports of a CommonJS module, as compiled TypeScript often is, may be visible only as its default.
+  const workload = found.workload ?? found.default?.workload
+  if (isCustom(workload) || typeof workload?.make === 'function') return workload
+  throw optionError('workload', `${source} must export a workload: export const workload = { operations }`)
+}
+
+/** Whether a workload consists of the user's functions. Rejects if it is unknown or cannot be loaded. */
+export async function isCustomSource(source: WorkloadSource, parameters: Parameters): Promise<boolean> {
+  if (source === commandsWorkload.name) return false
+  const found = typeof source === 'string' ? await findWorkload(source, parameters) : source
+  return isCustom(found) && operationsOf(found).length > 0
 }
 
 function named(name: string): WorkloadKind {

@@ -5,6 +5,7 @@ import { RingspunError } from '../../base/errors.js'
 import type { Random } from '../../base/random.js'
 import type { Millis } from '../../base/units.js'
 import type { BucketProperties } from '../../client/api/api.js'
+import type { Receiver } from '../../redis-client/pipe.js'
 
 /**
  * One request, or a short sequence of requests that a user waits for as a unit. Several operations may share
@@ -48,9 +49,22 @@ export class Command {
   ) {}
 }
 
-/** A workload as the client sees it, which may also draw commands. */
-export interface AnyWorkload extends Omit<Workload, 'draw'> {
-  draw(moment: Moment): Operation | Command
+/** One call of a custom workload's function. It ends only once. */
+export interface Call {
+  readonly type: 'call'
+  /** The name of the call's row in the results. */
+  readonly name: string
+  start(receiver: Receiver<unknown>): void
+  /** Ends the call, if it is still in flight. */
+  fail(error: unknown): void
+}
+
+export type AnyOperation = Operation | Command | Call
+
+/** A workload as the client sees it, which may also draw commands and calls. */
+export interface AnyWorkload extends Omit<Workload, 'draw' | 'operationTypes'> {
+  readonly operationTypes?: readonly string[]
+  draw(moment: Moment): AnyOperation
 }
 
 /** The position in the run at which an operation is drawn. */
@@ -147,9 +161,14 @@ export function workloadError(reason: string, cause?: unknown): RingspunError {
 /** Wraps an error from the workload, naming the line that threw it. A RingspunError is returned unchanged. */
 export function asWorkloadError(error: unknown): RingspunError {
   if (error instanceof RingspunError) return error
-  const { message, stack = '' } = error instanceof Error ? error : new Error(String(error))
+  const thrown = error instanceof Error ? error : new Error(String(error))
+  return workloadError(`${thrown.message}${placeOf(thrown)}`, error)
+}
+
+/** Returns ", at" and the first line of the stack outside Node.js, or an empty string if there is none. */
+export function placeOf({ stack = '' }: Error): string {
   const place = /\n\s+at (?!.*(?:node:|\(<anonymous>\)))(.*)/.exec(stack)?.[1]
-  return workloadError(`${message}${place === undefined ? '' : `, at ${place}`}`, error)
+  return place === undefined ? '' : `, at ${place}`
 }
 
 /** Whether a failure came from the workload. An error without a code was thrown, not returned by a target. */

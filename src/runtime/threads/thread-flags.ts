@@ -89,6 +89,13 @@ export function resolverFlags(
     .flatMap(({ name, value = '' }) => [name, value.startsWith('.') ? resolve(value) : value])
 }
 
+/** Returns the command line's flags that a new process needs to load the same modules, such as TypeScript. */
+export function loaderFlags(execArgv: readonly string[] = process.execArgv): string[] {
+  return flagsOf(execArgv)
+    .filter((flag) => isKept(flag) || /-(strip|transform)-types$/.test(flag.name))
+    .flatMap(({ words }) => words)
+}
+
 function isKept({ name }: Flag): boolean {
   return plain.has(name) || valued.has(name) || preloads.has(name)
 }
