@@ -61,6 +61,13 @@ async function partitionTables() {
     epoch: () => serving.setEpoch(5),
     mark: () => serving.setMark(2, 3, markOf(4, 5)),
     hints: () => serving.setKeepsHints(2, 3, true),
+    'key statistics': () => {
+      const slot = serving.stats.slot(2, 1)
+      slot.lock()
+      slot.assign('users\0')
+      slot.numbers.set([3, 7], 24)
+      slot.unlock(time, time + 1, true)
+    },
   })
   const deciders = new DeciderTable(tables.deciders)
   const word = deciderWord(time + 1, 2)

@@ -73,6 +73,8 @@ export const limits = {
   dirtyBytesMax: 256 * MiB,
   /** Maximum number of partitions covered by one message of a `count`. */
   countPartitionsMax: 4096,
+  /** Shared memory per node for the statistics of counted buckets. With 256 partitions, 64 buckets fit. */
+  publishedStatsBytes: 776 * KiB,
   /** Maximum number of rows in one page of a scan or repair. */
   walkRowsMax: 512,
   /** Maximum number of keys in one page of a listing without values. */

@@ -9,6 +9,7 @@ import type { FetchEntries } from '../core/protocol/range.js'
 import { preferenceList } from '../core/ring/preference.js'
 import type { Ring } from '../core/ring/ring.js'
 import { reportKeyStats } from './key-stats/key-stats.js'
+import { PublishedStats } from './key-stats/published-stats.js'
 import type { NodePorts } from './ports.js'
 import type { Router } from './router.js'
 import type { StorageEngine } from './storage-engine.js'
@@ -18,13 +19,18 @@ import type { Vnodes } from './vnodes.js'
 export type NodeQuery = FetchKeyStats | FetchEntries | FetchHintPage | FetchHintEntries
 
 export class NodeQueries {
+  readonly published: PublishedStats
+
   constructor(
-    private readonly ports: Pick<NodePorts, 'thread' | 'storage'>,
+    private readonly ports: Pick<NodePorts, 'thread' | 'storage' | 'serving'>,
     private readonly router: Router,
     private readonly engine: StorageEngine,
     private readonly vnodes: Vnodes,
     private readonly turn: Pick<NodeTurn, 'lost'>,
-  ) {}
+  ) {
+    const { serving, thread, storage } = ports
+    this.published = new PublishedStats(serving.table.stats, thread, engine.keyStats, storage.shadowed)
+  }
 
   receive(envelope: Envelope<NodeQuery>, ring: Ring | undefined): void {
     const { router, engine } = this
@@ -45,6 +51,8 @@ export class NodeQueries {
       isAmong(preferenceList(ring, partition), wanted.n, this.ports.thread) &&
       this.vnodes.isServing(partition) &&
       !this.turn.lost?.hasPrefix(partition, wanted.prefix)
-    return reportKeyStats(this.engine.keyStats, wanted, isServing)
+    const response = reportKeyStats(this.engine.keyStats, wanted, isServing)
+    this.published.load(wanted.prefix)
+    return response
   }
 }

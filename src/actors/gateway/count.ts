@@ -2,6 +2,8 @@
 // counted if r complete replicas hold equal live objects and no replica holds more keys. The second condition
 // matters after n has been raised, when the new replicas agree merely because they are all empty.
 //
+// The statistics come from shared memory if that settles every partition, and otherwise from messages.
+//
 // The response lists the partitions that could not be counted, because a write was in flight or a replica is
 // behind. The client retries those partitions or scans them.
 //
@@ -11,6 +13,7 @@ import type { NodeId, Partition, RequestId } from '../../base/units.js'
 import { type Address, singleAddress } from '../../core/protocol/address.js'
 import {
   type CountRequest,
+  type CountResponse,
   type KeyStatsFetched,
   keyStatsFields,
   unknownKeys,
@@ -33,6 +36,11 @@ export function countRequest(state: GatewayState, envelope: Envelope<CountReques
   const { prefix, partitions, conflicts, n } = envelope.message
   if (ring === undefined || (partitions.at(-1) ?? 0) >= ring.partitions)
     return fail({ envelope }, 'unavailable', {}, turn)
+  const published = turn.rarely('read-by-messages') ? undefined : turn.publishedStats(envelope.message)
+  const responses = published?.map((numbers) => numbers && reportedStats(numbers))
+  const count = responses && countOf({ ring, envelope, hinted: noHints, responses })
+  if (count?.unknown.length === 0)
+    return turn.send(envelope.from as Address<'client'>, count, envelope.request)
   const hinted = hintedReplicas(ring, envelope.message, turn)
   const pending: PendingCount = { type: 'count', envelope, ring, hinted, waiting: new Map(), responses: [] }
   const request = addPending(state, pending, turn)
@@ -88,7 +96,11 @@ export function keyStatsFetched(
   const numbers = new Float64Array(keyStatsFields + accounts.length / Float64Array.BYTES_PER_ELEMENT + 1)
   new Uint8Array(numbers.buffer).set(accounts, keyStatsFields * Float64Array.BYTES_PER_ELEMENT)
   numbers[numbers.length - 1] = Number.POSITIVE_INFINITY
-  noteResponse(state, envelope, { numbers, next: keyStatsFields, at: noStats }, turn)
+  noteResponse(state, envelope, reportedStats(numbers), turn)
+}
+
+function reportedStats(numbers: Float64Array): ReportedStats {
+  return { numbers, next: keyStatsFields, at: noStats }
 }
 
 export function keyStatsFailed(state: GatewayState, envelope: Envelope, turn: GatewayTurn): void {
@@ -123,8 +135,16 @@ function settleCount(
   pending: PendingCount,
   turn: GatewayTurn,
 ): void {
-  const { ring, envelope, waiting } = pending
+  const { envelope, waiting } = pending
   if (waiting.size > 0) return
+  state.pending.delete(request)
+  turn.send(envelope.from as Address<'client'>, countOf(pending), envelope.request)
+}
+
+type Reports = Pick<PendingCount, 'ring' | 'envelope' | 'hinted' | 'responses'>
+
+function countOf(reports: Reports): CountResponse {
+  const { ring, envelope } = reports
   const { partitions, r } = envelope.message
   const unknown: Partition[] = []
   const live: Partition[] = []
@@ -133,10 +153,10 @@ function settleCount(
   let expires = 0
   let expirySum = 0
   for (const partition of partitions) {
-    collectStats(pending, preferenceList(ring, partition), partition, reported)
+    collectStats(reports, preferenceList(ring, partition), partition, reported)
     const agreed = agreedOf(reported, r)
     if (agreed === undefined) unknown.push(partition)
-    else if (agreed.at !== noStats) {
+    else if (keysOf(agreed) > 0) {
       const { numbers, at } = agreed
       live.push(partition)
       keys += numbers[at + 1] as number
@@ -144,9 +164,7 @@ function settleCount(
       expirySum += numbers[at + 3] as number
     }
   }
-  state.pending.delete(request)
-  const response = { type: 'tally-answered', keys, expires, expirySum, live, unknown } as const
-  turn.send(envelope.from as Address<'client'>, response, envelope.request)
+  return { type: 'tally-answered', keys, expires, expirySum, live, unknown }
 }
 
 /**
@@ -154,7 +172,7 @@ function settleCount(
  * at the partition's record.
  */
 function collectStats(
-  { envelope, hinted, responses }: PendingCount,
+  { envelope, hinted, responses }: Reports,
   list: readonly NodeId[],
   partition: Partition,
   reported: ReportedStats[],

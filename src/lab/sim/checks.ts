@@ -33,7 +33,7 @@ import { Inspector } from './promises/inspector.js'
 import { ReadQuorumChecker } from './promises/read-quorums.js'
 import { RelayChecker } from './promises/relays.js'
 import { ReplicaReadChecker } from './promises/replica-reads.js'
-import { heldBy, wrongKeyStats } from './recount.js'
+import { heldBy, wrongKeyStats, wrongPublishedStats } from './recount.js'
 import { corrupt, decodeReplica } from './replicas.js'
 import type { World } from './world.js'
 
@@ -217,7 +217,8 @@ export class Checks {
     for (const simNode of world.nodes.values()) {
       const { node, dispatcher, storage, alive } = simNode
       const held = heldBy(simNode, world.ring)
-      const wrong = wrongKeyStats(simNode, world.ring, held)
+      const reader = { ring: world.ring, wall: world.wall(), table: world.serving.stats }
+      const wrong = wrongKeyStats(simNode, world.ring, held) ?? wrongPublishedStats(simNode, reader, held)
       if (wrong !== undefined) this.fail('an account is wrong', wrong)
       const list = wrongList(simNode, world.ring, held)
       if (list !== undefined) this.fail('a list is wrong', list)

@@ -3,10 +3,12 @@
 
 import type { Key, Millis } from '../../base/units.js'
 import { sign } from '../../core/merkle/signature.js'
+import { keyStatsFields } from '../../core/protocol/count.js'
 import { isHintKey } from '../../core/protocol/hint.js'
 import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
 import { endOf } from '../../core/versions/lifetime.js'
 import { BucketStats, PartitionStats } from '../../runtime/key-stats/partition-stats.js'
+import type { StatsTable } from '../../runtime/shared/stats-table.js'
 import { keyOfRow, partitionBounds } from '../../storage/row-keys.js'
 import { wrongDerivedRow } from './derived-check.js'
 import type { SimNode } from './node.js'
@@ -52,21 +54,53 @@ export function heldBy(node: SimNode, ring: Ring): readonly Held[] {
   return held
 }
 
+function recount(held: readonly Held[], ring: Ring, asOf: Millis): ReadonlyMap<string, BucketStats> {
+  const counted = new Map<string, BucketStats>()
+  const signature = { high: 0, low: 0 }
+  for (const { key, hash, object, ends } of held) {
+    const prefix = key.slice(0, key.indexOf('\0') + 1)
+    const bucket = counted.get(prefix) ?? new BucketStats(prefix, ring.partitions)
+    counted.set(prefix, bucket)
+    sign(object, hash, signature)
+    bucket.at(partitionOf(ring, hash)).change(1, ends, asOf, signature)
+  }
+  return counted
+}
+
+/**
+ * Describes the first incorrect record that a count would now read from the node's shared memory. The node
+ * then publishes all its buckets, as if a client had counted them, so the next call checks the changes since.
+ */
+export function wrongPublishedStats(
+  { node, dispatcher }: SimNode,
+  { ring, wall, table }: { readonly ring: Ring; readonly wall: Millis; readonly table: StatsTable },
+  held: readonly Held[],
+): string | undefined {
+  if (dispatcher === undefined) return undefined
+  // A reader's clock may be ahead of the node's.
+  for (const at of [wall, wall + 1_000]) {
+    for (const [prefix, bucket] of recount(held, ring, at)) {
+      const numbers = table.read(node, { prefix }, at)
+      for (let partition = 0; numbers !== undefined && partition < ring.partitions; partition++) {
+        const [, keys, expires, , high, low] = numbers.subarray((1 + partition) * keyStatsFields)
+        const right = bucket.at(partition)
+        if (keys === right.keys && expires === right.expires && high === right.high && low === right.low)
+          continue
+        const place = `node ${node}, ${prefix.slice(0, -1)}, partition ${partition}`
+        return `${place}: published ${JSON.stringify({ keys, expires, high, low })}, counted ${JSON.stringify(right)}`
+      }
+    }
+  }
+  for (const prefix of dispatcher.engine.keyStats.prefixes() ?? []) dispatcher.queries.published.load(prefix)
+  return undefined
+}
+
 /** Describes the node's first incorrect key statistics, in memory or on disk. */
 export function wrongKeyStats(node: SimNode, ring: Ring, held = heldBy(node, ring)): string | undefined {
   const keyStats = node.dispatcher?.engine.keyStats
   if (keyStats === undefined) return undefined
   keyStats.advance(keyStats.asOf)
-  const counted = new Map<string, BucketStats>()
-  const signature = { high: 0, low: 0 }
-  for (const { key, hash, object, ends } of held) {
-    const prefix = key.slice(0, key.indexOf('\0') + 1)
-    const partition = partitionOf(ring, hash)
-    const bucket = counted.get(prefix) ?? new BucketStats(prefix, ring.partitions)
-    counted.set(prefix, bucket)
-    sign(object, hash, signature)
-    bucket.at(partition).change(1, ends, keyStats.asOf, signature)
-  }
+  const counted = recount(held, ring, keyStats.asOf)
   for (const prefix of new Set([...counted.keys(), ...(keyStats.prefixes() ?? [])])) {
     for (let partition = 0; partition < ring.partitions; partition++) {
       const kept = keyStats.of(prefix, partition)

@@ -22,6 +22,7 @@ import { createDeciderTable, DeciderTable } from '../../runtime/shared/decider-t
 import { createGenerations, Generations } from '../../runtime/shared/generations.js'
 import { createHomes, Homes } from '../../runtime/shared/homes.js'
 import { createServingTable, ServingTable } from '../../runtime/shared/serving-table.js'
+import { readPublishedStats } from '../../runtime/shared/shared-counts.js'
 import type { SharedReads } from '../../runtime/shared/shared-reads.js'
 import type { Store } from '../../storage/store.js'
 import { SimClient, simBucket } from './client.js'
@@ -209,6 +210,7 @@ export class World implements SimNodeWorld {
         if (objects !== undefined) for (const each of this.observers) each.primariesRead?.(key, hash, objects)
         return objects
       },
+      publishedStats: (wanted, wall) => readPublishedStats(this.shared, wanted, wall),
       cores: this.cores,
       news: (message) => this.news?.(message),
     }

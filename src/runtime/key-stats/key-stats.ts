@@ -61,7 +61,15 @@ export interface RemovalListener {
   leftInStore(partition: Partition, ends: Millis): void
 }
 
+export interface StatsObserver {
+  /** Called before a bucket's statistics in a partition change. */
+  changing(prefix: string, partition: Partition): void
+  /** Called when the statistics of any bucket may have become wrong. */
+  withdraw(): void
+}
+
 export class KeyStats {
+  observer: StatsObserver | undefined
   private readonly buckets = new Map<string, BucketStats>()
   /** Caches the bucket of the last change, because consecutive changes usually go to the same bucket. */
   private last: BucketStats
@@ -73,7 +81,9 @@ export class KeyStats {
   /** The point in time that all statistics describe. Objects that expire later are live. */
   asOf: Millis
   /** The latest expiry up to `asOf`. The statistics are not valid for any earlier time. */
-  private lastExpiry: Millis = 0
+  lastExpiry: Millis = 0
+  /** No object that counts as live expires before this time, except as `knownUntil` says. */
+  nextExpiry: Millis = never
   private readonly wheel = new ExpiryWheel()
   /**
    * The time to which the statistics are advancing. Objects with hashes below `passed` have been advanced
@@ -140,13 +150,18 @@ export class KeyStats {
   of(prefix: string, partition: Partition): Readonly<PartitionStats> | undefined {
     if (!this.isWhole && !this.coverage.hasPartition(partition)) return undefined
     this.continueAdvance()
-    const stats = this.buckets.get(prefix)?.byPartition[partition] ?? empty
+    const stats = this.peek(prefix, partition)
     if (stats.knownUntil > this.asOf) return stats
     this.wereMissed = true
     // By now, the expiring objects may have been loaded into memory or removed.
     const isOld = this.asOf - stats.knownUntil > recountAfterMs
     if (this.memory.hasAllRows || isOld) this.coverage.markStale(partition)
     return undefined
+  }
+
+  /** Like `of`, but it has no side effects, and leaves it to the caller to check that the result is valid. */
+  peek(prefix: string, partition: Partition): Readonly<PartitionStats> {
+    return this.buckets.get(prefix)?.byPartition[partition] ?? empty
   }
 
   /** Sums a bucket's live keys in these partitions. Unlike `of`, it never causes a recount. */
@@ -199,7 +214,8 @@ export class KeyStats {
     // Most writes replace one non-expiring value with another.
     if (before !== undefined && after !== undefined && this.isWhole && startsWith(key, last.prefix)) {
       const { bytes, start, end } = before
-      if (!isMortal(after) && !isMortalAt(bytes, start, end)) return last.at(partition).replace(old, fresh)
+      if (!isMortal(after) && !isMortalAt(bytes, start, end))
+        return this.toChange(last, partition).replace(old, fresh)
     }
     const was = before === undefined ? gone : endOf(before.bytes, before.start, before.end, gone)
     const ends = after === undefined ? gone : endOf(after, 0, after.length, gone)
@@ -211,7 +227,7 @@ export class KeyStats {
       return this.coverage.note(partition, key, after && { hash, ends, high, low })
     }
     const bucket = startsWith(key, last.prefix) ? last : this.bucketOf(key.slice(0, key.indexOf('\0') + 1))
-    const stats = bucket.at(partition)
+    const stats = this.toChange(bucket, partition)
     // The wheel may be missing the earlier expiry of an object that came from the store.
     if (ends !== never && was > asOf && was < ends && was >= stats.knownUntil) this.noteExpiry(hash, ends)
     if (before !== undefined) {
@@ -231,6 +247,7 @@ export class KeyStats {
       return
     }
     this.wheel.add(hash, ends, this.asOf)
+    if (ends < this.nextExpiry) this.nextExpiry = ends
     if (this.due === never) this.due = 0
   }
 
@@ -252,7 +269,7 @@ export class KeyStats {
     }
     const bucket = this.bucketAt(entry)
     signAt(bytes, valueAt, end, hash, this.signature)
-    bucket.at(partition).change(-1, ends, this.timeOf(hash, gone), this.signature)
+    this.toChange(bucket, partition).change(-1, ends, this.timeOf(hash, gone), this.signature)
     if (--bucket.objects === 0) this.forget(bucket)
   }
 
@@ -291,7 +308,12 @@ export class KeyStats {
   // -- buckets ------------------------------------------------------------------------------------------
 
   private statsOf(entry: EntryPlace): PartitionStats {
-    return this.bucketAt(entry).at(this.partitionOf(entry.hash))
+    return this.toChange(this.bucketAt(entry), this.partitionOf(entry.hash))
+  }
+
+  private toChange(bucket: BucketStats, partition: Partition): PartitionStats {
+    this.observer?.changing(bucket.prefix, partition)
+    return bucket.at(partition)
   }
 
   private bucketAt({ bytes, keyAt }: EntryPlace): BucketStats {
@@ -326,6 +348,7 @@ export class KeyStats {
 
   /** Marks a partition's statistics as possibly wrong, so that the census recounts it. */
   markUnknown(partition: Partition): void {
+    this.observer?.withdraw()
     this.coverage.remove(partition)
     this.isWhole = false
     for (const bucket of this.buckets.values()) bucket.drop(partition)
@@ -349,7 +372,7 @@ export class KeyStats {
     const { hash, ends } = object
     const asOf = this.timeOf(hash, ends)
     const bucket = this.bucketOf(key.slice(0, key.indexOf('\0') + 1))
-    const stats = bucket.at(this.partitionOf(hash))
+    const stats = this.toChange(bucket, this.partitionOf(hash))
     stats.change(1, ends, asOf, object)
     bucket.objects++
     if (ends === never) return
@@ -417,6 +440,7 @@ export class KeyStats {
     this.passed = Math.max(1, expiring[end] ?? 0)
     if (end < expiring.length) return
     this.asOf = this.until
+    this.nextExpiry = Math.max(this.nextExpiry, this.wheel.earliest)
     this.passed = 0
   }
 

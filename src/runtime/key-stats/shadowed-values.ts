@@ -20,6 +20,8 @@ const shadowedRow: RowKey = 'm:shadowed'
 export class ShadowedValues {
   private readonly prefixes = new Set<string>()
   private isSaved = true
+  /** Called when a further bucket is recorded. */
+  onAdd: (() => void) | undefined
 
   /** Restores the buckets from the store. An unreadable row counts as missing. */
   read(store: Store, done: () => void): void {
@@ -46,6 +48,11 @@ export class ShadowedValues {
     if (isHintKey(key) || this.prefixes.has(prefix)) return
     this.prefixes.add(prefix)
     this.isSaved = false
+    this.onAdd?.()
+  }
+
+  has(prefix: string): boolean {
+    return this.prefixes.has(prefix)
   }
 
   /** Whether this node may count keys for this request that a get does not find. */

@@ -4,6 +4,33 @@ const found = ['an account is wrong']
 
 export const countBugs = [
   {
+    name: 'an eviction or an expiry leaves the published key statistics unchanged',
+    file: 'runtime/key-stats/key-stats.js',
+    of: 'KeyStats.statsOf',
+    plant: () =>
+      function (entry) {
+        return this.bucketAt(entry).at(this.partitionOf(entry.hash))
+      },
+    found,
+  },
+  {
+    name: 'published key statistics stay valid after a key has expired',
+    file: 'runtime/shared/stats-table.js',
+    of: 'StatsSlot.unlock',
+    plant: (unlock) =>
+      function (from, _until, hasShadowedValues) {
+        unlock.call(this, from, Number.POSITIVE_INFINITY, hasShadowedValues)
+      },
+    found,
+  },
+  {
+    name: 'a restarted node leaves the published key statistics of its predecessor',
+    file: 'runtime/key-stats/published-stats.js',
+    of: 'PublishedStats.withdraw',
+    plant: () => () => {},
+    found,
+  },
+  {
     name: 'a replaced row that expires stays in the stored totals',
     file: 'runtime/derived/derived-rows.js',
     of: 'DerivedRows.replacing',
