@@ -1,19 +1,21 @@
 // Reads parts of a CRDT value: a counter's number, a single field, or all names. A field is found without
 // decoding the others.
 
-import { Reader } from '../../base/bytes.js'
+import { copyBytes, Reader } from '../../base/bytes.js'
 import { numberIn } from './counter.js'
 import { type Field, fieldIn } from './map.js'
-import { countItems, decodeTyped, type Item, readHead, readItem, skipRest } from './typed-value.js'
+import { readNamed, skipBefore, skipItems } from './seek.js'
+import { countItems, type DataType, dataTypes, decodeTyped, type Item, readHead, skipRest } from './typed-value.js'
 
 export function numberOfCounter(bytes: Uint8Array): bigint {
   return numberIn(decodeTyped(bytes).items) ?? 0n
 }
 
-/** Returns a field, or undefined if the map does not have it. `name` has one character per byte. */
+/** Returns a copy of a field, or undefined if the map does not have it. `name` has one character per byte. */
 export function fieldOf(bytes: Uint8Array, name: string): Field | undefined {
   const items = itemsNamed(bytes, name)
-  return items.length === 0 ? undefined : fieldIn(items)
+  const field = items.length === 0 ? undefined : fieldIn(items)
+  return field?.type === 'value' ? { ...field, bytes: copyBytes(field.bytes) } : field
 }
 
 export function hasName(bytes: Uint8Array, name: string): boolean {
@@ -23,26 +25,30 @@ export function hasName(bytes: Uint8Array, name: string): boolean {
 function itemsNamed(bytes: Uint8Array, name: string): Item[] {
   const reader = new Reader(bytes)
   readHead(reader)
-  const items: Item[] = []
-  for (let left = countItems(reader); left > 0; left--) {
-    const { at } = reader
-    if (isNext(reader, name)) {
-      reader.at = at
-      items.push(readItem(reader))
-    } else if (items.length > 0) return items
-    else skipRest(reader)
-  }
-  return items
+  const count = countItems(reader)
+  return readNamed(reader, count - skipBefore(reader, count, name), name)
 }
 
-/** Consumes the next item's name, and returns whether it equals `name`. */
-function isNext(reader: Reader, name: string): boolean {
-  const length = reader.varint()
-  const { at, bytes } = reader
-  reader.skip(length)
-  if (length !== name.length) return false
-  for (let i = 0; i < length; i++) if (bytes[at + i] !== name.charCodeAt(i)) return false
-  return true
+/** Returns the number of fields of a map, or of members of a set. */
+export function countNames(type: DataType, bytes: Uint8Array): number {
+  const reader = new Reader(bytes)
+  const { seen } = readHead(reader)
+  const count = countItems(reader)
+  // A member has one item for each node that has added it.
+  if (type === dataTypes.set && seen.length === 1) return count
+  let names = 0
+  for (let left = count, previous = -1; left > 0; left--) {
+    const { at } = reader
+    const end = reader.varint() + reader.at
+    // Neighbors tend to differ in their last byte. The length is compared along with the name.
+    let last = end - 1
+    while (previous >= 0 && last >= at && bytes[last] === bytes[previous + last - at]) last--
+    if (last >= at) names++
+    previous = at
+    reader.at = at
+    skipItems(reader, 1)
+  }
+  return names
 }
 
 /** Returns all fields of a map, sorted bytewise by name. */

@@ -8,6 +8,7 @@ import { RingspunError } from '../../base/errors.js'
 import type { Held, TypedKeys } from '../../client/types/typed-keys.js'
 import { isDecimal } from '../../core/crdt/decimals.js'
 import { type Operation, operation, type Result } from '../../core/crdt/operation.js'
+import { countNames } from '../../core/crdt/read.js'
 import { sampleMembers } from '../../core/crdt/set.js'
 import { type DataType, dataTypes } from '../../core/crdt/typed-value.js'
 import { error, type Reply } from '../resp/reply.js'
@@ -30,13 +31,14 @@ export function typesOf(bucket: ByteBucket): WithTypes['types'] {
 
 /**
  * Calls `reply` with the key's value, or with undefined if the key is absent. Returns WRONGTYPE if the key
- * has a different type.
+ * has a different type. With `mayBorrow`, the reply must contain no view of the value.
  */
 export function readTyped(
   { server, bucket }: Session,
   key: Buffer,
   type: DataType,
   reply: (value: Uint8Array | undefined) => Reply,
+  mayBorrow = false,
 ): Reply | Promise<Reply> {
   const { statistics } = server
   const respond = (held: Held | undefined): Reply => {
@@ -45,8 +47,14 @@ export function readTyped(
     else statistics.hits++
     return reply(held?.value)
   }
-  const held = typesOf(bucket).read(key)
+  const held = typesOf(bucket).read(key, undefined, mayBorrow)
   return held instanceof Promise ? held.then(respond) : respond(held)
+}
+
+/** Builds a command that replies with the number of fields or members. */
+export function sizeCommand(type: DataType): Command['run'] {
+  return (session, args) =>
+    readTyped(session, args[1] as Buffer, type, (value) => (value ? countNames(type, value) : 0), true)
 }
 
 /** Selects the Redis error messages for a number that cannot be changed. 'hash value' is for hash fields. */

@@ -3,10 +3,11 @@
 // every change rewrites all of it.
 
 import { globMatches } from '../../base/glob.js'
-import type { Field } from '../../core/crdt/map.js'
+import { type Field, fieldIn } from '../../core/crdt/map.js'
 import { codecs, integerOf } from '../../core/crdt/numbers.js'
 import { operation } from '../../core/crdt/operation.js'
 import { fieldOf, fieldsOf, namesOf } from '../../core/crdt/read.js'
+import { extractItems } from '../../core/crdt/seek.js'
 import { dataTypes } from '../../core/crdt/typed-value.js'
 import { map, ok, type Reply } from '../resp/reply.js'
 import { bytesOf, largeInteger, scanRequest, word } from './arguments.js'
@@ -20,6 +21,7 @@ import {
   pickRandom,
   randomCount,
   readTyped,
+  sizeCommand,
 } from './data-types.js'
 import { CommandError, syntaxError, wrongArity } from './errors.js'
 
@@ -58,19 +60,22 @@ function fieldReply(field: Field): Buffer {
 
 /** Builds a command that computes its reply from one field's value (undefined if the field is absent). */
 function fieldCommand(reply: (value: Buffer | undefined) => Reply): Command['run'] {
-  return (session, args) =>
-    readTyped(session, args[1] as Buffer, dataTypes.map, (value) => {
+  return (session, args) => {
+    const replyFrom = (value: Uint8Array | undefined) => {
       const field = value && fieldOf(value, (args[2] as Buffer).toString('latin1'))
       return reply(field && fieldReply(field))
-    })
+    }
+    return readTyped(session, args[1] as Buffer, dataTypes.map, replyFrom, true)
+  }
 }
 
 function getSeveral(session: Session, args: Arguments): Reply | Promise<Reply> {
   return readTyped(session, args[1] as Buffer, dataTypes.map, (value) => {
-    const fields = new Map(value === undefined ? [] : fieldsOf(value))
-    return args.slice(2).map((name) => {
-      const field = fields.get(name.toString('latin1'))
-      return field === undefined ? null : fieldReply(field)
+    const names = args.slice(2).map((name) => name.toString('latin1'))
+    const { draft } = extractItems(value, names)
+    return names.map((name) => {
+      const items = draft.get(name)
+      return items === undefined ? null : fieldReply(fieldIn(items))
     })
   })
 }
@@ -89,11 +94,10 @@ function entriesCommand(reply: (entries: Entries, args: Arguments) => Reply): Co
     })
 }
 
-function namesCommand(reply: (names: readonly string[]) => Reply): Command['run'] {
-  return (session, args) =>
-    readTyped(session, args[1] as Buffer, dataTypes.map, (value) =>
-      reply(value === undefined ? [] : namesOf(value)),
-    )
+function listNames(session: Session, args: Arguments): Reply | Promise<Reply> {
+  return readTyped(session, args[1] as Buffer, dataTypes.map, (value) =>
+    value === undefined ? [] : namesOf(value).map(bytesOf),
+  )
 }
 
 function add({ bucket }: Session, args: Arguments): Promise<Reply> {
@@ -143,8 +147,8 @@ export const hashCommands: readonly Command[] = [
   { name: 'hmget', arity: -3, ...read, run: getSeveral },
   { name: 'hgetall', arity: 2, ...read, run: entriesCommand((entries) => map(entries)) },
   { name: 'hvals', arity: 2, ...read, run: entriesCommand((entries) => entries.map(([, value]) => value)) },
-  { name: 'hkeys', arity: 2, ...read, run: namesCommand((names) => names.map(bytesOf)) },
-  { name: 'hlen', arity: 2, ...read, run: namesCommand((names) => names.length) },
+  { name: 'hkeys', arity: 2, ...read, run: listNames },
+  { name: 'hlen', arity: 2, ...read, run: sizeCommand(dataTypes.map) },
   { name: 'hrandfield', arity: -2, ...read, run: randomFields },
   { name: 'hscan', arity: -3, ...read, run: scanFields },
 ]

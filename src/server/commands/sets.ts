@@ -4,11 +4,12 @@
 import { globMatches } from '../../base/glob.js'
 import { operation } from '../../core/crdt/operation.js'
 import { hasName, namesOf } from '../../core/crdt/read.js'
+import { extractItems } from '../../core/crdt/seek.js'
 import { dataTypes } from '../../core/crdt/typed-value.js'
 import { error, type Reply } from '../resp/reply.js'
 import { bytesOf, integer, scanRequest, word } from './arguments.js'
 import { type Arguments, type Command, read, type Session, write } from './command.js'
-import { change, countCommand, pickRandom, randomCount, readTyped } from './data-types.js'
+import { change, countCommand, pickRandom, randomCount, readTyped, sizeCommand } from './data-types.js'
 import { CommandError, syntaxError } from './errors.js'
 
 const outOfRange = 'ERR value is out of range, must be positive'
@@ -34,15 +35,18 @@ function membersCommand(reply: (members: readonly string[], args: Arguments) => 
 }
 
 function isMember(session: Session, args: Arguments): Reply | Promise<Reply> {
-  return readTyped(session, args[1] as Buffer, dataTypes.set, (value) =>
-    value !== undefined && hasName(value, (args[2] as Buffer).toString('latin1')) ? 1 : 0,
-  )
+  const member = (args[2] as Buffer).toString('latin1')
+  const reply = (value: Uint8Array | undefined) => Number(value !== undefined && hasName(value, member))
+  return readTyped(session, args[1] as Buffer, dataTypes.set, reply, true)
 }
 
-const areMembers = membersCommand((members, args) => {
-  const known = new Set(members)
-  return args.slice(2).map((member) => (known.has(member.toString('latin1')) ? 1 : 0))
-})
+function areMembers(session: Session, args: Arguments): Reply | Promise<Reply> {
+  const members = args.slice(2).map((member) => member.toString('latin1'))
+  return readTyped(session, args[1] as Buffer, dataTypes.set, (value) => {
+    const { draft } = extractItems(value, members)
+    return members.map((member) => Number(draft.has(member)))
+  })
+}
 
 /** SRANDMEMBER key [count]. */
 const randomMembers = membersCommand((members, args) => {
@@ -118,7 +122,7 @@ export const setCommands: readonly Command[] = [
     ...read,
     run: membersCommand((members) => ({ type: 'set', items: members.map(bytesOf) })),
   },
-  { name: 'scard', arity: 2, ...read, run: membersCommand((members) => members.length) },
+  { name: 'scard', arity: 2, ...read, run: sizeCommand(dataTypes.set) },
   { name: 'sismember', arity: 3, ...read, run: isMember },
   { name: 'smismember', arity: -3, ...read, run: areMembers },
   { name: 'srandmember', arity: -2, ...read, run: randomMembers },
