@@ -26,8 +26,6 @@ import { type GatewayTurn, startCountOf } from '../actor.js'
 import { addPending, fail, type RequestKind } from './pending-requests.js'
 import type { GatewayState, PendingCount, ReportedStats } from './state.js'
 
-/** The offsets of the fields that are compared: the key count and the two signature words. */
-const comparedNumbers = [1, 4, 5] as const
 /** The offset of the empty record in `ReportedStats`, which stands for any partition without keys. */
 const noStats = 0
 
@@ -148,13 +146,11 @@ function countOf(reports: Reports): CountResponse {
   const { partitions, r } = envelope.message
   const unknown: Partition[] = []
   const live: Partition[] = []
-  const reported: ReportedStats[] = []
   let keys = 0
   let expires = 0
   let expirySum = 0
   for (const partition of partitions) {
-    collectStats(reports, preferenceList(ring, partition), partition, reported)
-    const agreed = agreedOf(reported, r)
+    const agreed = agreedOf(collectStats(reports, preferenceList(ring, partition), partition), r)
     if (agreed === undefined) unknown.push(partition)
     else if (keysOf(agreed) > 0) {
       const { numbers, at } = agreed
@@ -167,19 +163,15 @@ function countOf(reports: Reports): CountResponse {
   return { type: 'tally-answered', keys, expires, expirySum, live, unknown }
 }
 
-/**
- * Fills the output array with the responses of all replicas that know the partition's count, each positioned
- * at the partition's record.
- */
+/** Returns the responses of all replicas that know the partition's count, each positioned at its record. */
 function collectStats(
   { envelope, hinted, responses }: Reports,
   list: readonly NodeId[],
   partition: Partition,
-  reported: ReportedStats[],
-): void {
+): readonly ReportedStats[] {
   const { n } = envelope.message
-  const lacking = hinted.get(partition)
-  reported.length = 0
+  const lacking = hinted.size === 0 ? undefined : hinted.get(partition)
+  const reported: ReportedStats[] = []
   for (let slot = 0; slot < n && slot < list.length; slot++) {
     const node = list[slot] as NodeId
     const response = responses[node]
@@ -189,6 +181,7 @@ function collectStats(
     response.at = numbers[response.next] === partition ? response.next : noStats
     if (numbers[response.at + 1] !== unknownKeys) reported.push(response)
   }
+  return reported
 }
 
 /** Returns one of r replicas that agree, or undefined if fewer agree or another replica has more keys. */
@@ -207,8 +200,7 @@ function keysOf({ numbers, at }: ReportedStats): number {
   return numbers[at + 1] as number
 }
 
-function areEqual(a: ReportedStats, b: ReportedStats): boolean {
-  for (const offset of comparedNumbers)
-    if (a.numbers[a.at + offset] !== b.numbers[b.at + offset]) return false
-  return true
+/** Compares the key count and the two signature words. */
+function areEqual({ numbers: a, at: i }: ReportedStats, { numbers: b, at: j }: ReportedStats): boolean {
+  return a[i + 1] === b[j + 1] && a[i + 4] === b[j + 4] && a[i + 5] === b[j + 5]
 }

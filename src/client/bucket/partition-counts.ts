@@ -47,5 +47,8 @@ export async function countPartitions(
 }
 
 export function partitionsFrom(first: Partition, count: number): Partition[] {
-  return Array.from({ length: Math.max(0, count - first) }, (_, index) => first + index)
+  // `Array.from` is several times slower than this loop.
+  const partitions: Partition[] = []
+  for (let partition = first; partition < count; partition++) partitions.push(partition)
+  return partitions
 }

@@ -8,7 +8,7 @@
 
 import { latin1Write } from '../../base/bytes.js'
 import { limits } from '../../base/limits.js'
-import { ordersLoads } from '../../base/system/shared-memory.js'
+import { createSharedMemory, ordersLoads } from '../../base/system/shared-memory.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { type CountRequest, keyStatsFields } from '../../core/protocol/count.js'
 
@@ -88,7 +88,7 @@ export class StatsTable {
   readonly slotsPerNode: number
   private readonly slots: StatsSlot[][] = []
   private readonly copies: Float64Array[] = []
-  private readonly fence = new Int32Array(1)
+  private readonly fence = ordersLoads ? undefined : new Int32Array(createSharedMemory('word of one thread', 4), 0, 1)
 
   constructor(
     private readonly memory: SharedArrayBuffer,
@@ -121,7 +121,7 @@ export class StatsTable {
       this.copies[node] ??= new Float64Array(numbers.length)
       this.copies[node].set(numbers)
       // No load completes after a later atomic store (storage/buffer/reader.ts).
-      if (!ordersLoads) Atomics.store(this.fence, 0, 0)
+      if (this.fence !== undefined) Atomics.store(this.fence, 0, 0)
       return slot.version === version ? this.copies[node] : undefined
     }
     return undefined
