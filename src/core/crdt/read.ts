@@ -5,7 +5,15 @@ import { copyBytes, Reader } from '../../base/bytes.js'
 import { numberIn } from './counter.js'
 import { type Field, fieldIn } from './map.js'
 import { readNamed, skipBefore, skipItems } from './seek.js'
-import { countItems, type DataType, dataTypes, decodeTyped, type Item, readHead, skipRest } from './typed-value.js'
+import {
+  countItems,
+  type DataType,
+  dataTypes,
+  decodeTyped,
+  type Item,
+  readHead,
+  skipRest,
+} from './typed-value.js'
 
 export function numberOfCounter(bytes: Uint8Array): bigint {
   return numberIn(decodeTyped(bytes).items) ?? 0n

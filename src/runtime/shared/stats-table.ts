@@ -88,7 +88,9 @@ export class StatsTable {
   readonly slotsPerNode: number
   private readonly slots: StatsSlot[][] = []
   private readonly copies: Float64Array[] = []
-  private readonly fence = ordersLoads ? undefined : new Int32Array(createSharedMemory('word of one thread', 4), 0, 1)
+  private readonly fence = ordersLoads
+    ? undefined
+    : new Int32Array(createSharedMemory('word of one thread', 4), 0, 1)
 
   constructor(
     private readonly memory: SharedArrayBuffer,

@@ -22,7 +22,8 @@ function encoded(items: readonly Item[], nodes: readonly number[]): Uint8Array {
 }
 
 /** The names include the empty one, prefixes of each other, and some whose length takes two bytes. */
-const nameOf = (number: number) => (number === 0 ? '' : `${number}`.padStart(number % 7 === 0 ? 130 : 1, '\xff'))
+const nameOf = (number: number) =>
+  number === 0 ? '' : `${number}`.padStart(number % 7 === 0 ? 130 : 1, '\xff')
 
 it.each([0, 1, 32, 33, 65, 300])('finds and counts the fields of a map with %i names', (size) => {
   const random = seededRandom(size)
