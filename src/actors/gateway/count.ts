@@ -39,6 +39,7 @@ export function countRequest(state: GatewayState, envelope: Envelope<CountReques
   const count = responses && countOf({ ring, envelope, hinted: noHints, responses })
   if (count?.unknown.length === 0)
     return turn.send(envelope.from as Address<'client'>, count, envelope.request)
+  turn.endIdle()
   const hinted = hintedReplicas(ring, envelope.message, turn)
   const pending: PendingCount = { type: 'count', envelope, ring, hinted, waiting: new Map(), responses: [] }
   const request = addPending(state, pending, turn)

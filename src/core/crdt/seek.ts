@@ -31,7 +31,7 @@ export function skipItems(reader: Reader, count: number): void {
   reader.skip(at - reader.at)
 }
 
-/** Moves the reader past those of its `left` items whose names sort before `name`, and returns their number. */
+/** Skips those of the reader's `left` items whose names sort before `name`, and returns their number. */
 export function skipBefore(reader: Reader, left: number, name: string): number {
   let skipped = 0
   for (; skipped + stride < left && compareNext(reader, name) < 0; skipped += stride) {

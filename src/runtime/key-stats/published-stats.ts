@@ -39,7 +39,7 @@ export class PublishedStats implements StatsObserver {
     this.withdraw()
   }
 
-  /** Publishes a bucket's statistics. A cache has none, because its latest writes may still be in the front. */
+  /** Publishes a bucket's statistics, unless it is a cache, whose latest writes may be in the front. */
   load(prefix: string): void {
     if (!this.keyStats.coverage.isWhole || isOfCache(prefix)) return
     this.flush()
