@@ -9,7 +9,7 @@ import type { Millis } from '../../base/units.js'
 import type { ClusterOptions } from '../../client/api/api.js'
 import { isDatabaseBucket } from '../../client/arguments/keys.js'
 import { logToStandardError } from '../../client/arguments/options.js'
-import { type LastOptions, lastOptionsOf, type Overrides } from '../../client/cluster/last-options.js'
+import { commandOptionsOf, type LastOptions, type Overrides } from '../../client/cluster/last-options.js'
 import { backupOf } from '../../client/operator/backup.js'
 import type { BucketRules } from '../../import-export/entries.js'
 import {
@@ -25,8 +25,7 @@ import { openShared } from '../../processes/open.js'
 import { connectToOperator } from '../../processes/reach-holder.js'
 import { Pipe } from '../../redis-client/pipe.js'
 import { type Reply, ReplyError } from '../../redis-client/reply-reader.js'
-import { lockFileName, ringFile } from '../../storage/data-directory.js'
-import { readJson } from '../../storage/json-files.js'
+import { lockFileName } from '../../storage/data-directory.js'
 import {
   type Arguments,
   choiceOption,
@@ -163,9 +162,9 @@ async function openServer(server: Server): Promise<DataConnection> {
 
 function optionsIn(dir: string): LastOptions {
   checkOwner(dir)
-  const stored = readJson(join(dir, ringFile)) as { readonly ring?: { readonly copies?: number } } | undefined
-  if (stored === undefined) throw new RingspunError('data-dir-invalid', `${dir} has no cluster`, { dir })
-  return lastOptionsOf(dir, stored.ring?.copies)
+  const options = commandOptionsOf(dir)
+  if (options === undefined) throw new RingspunError('data-dir-invalid', `${dir} has no cluster`, { dir })
+  return options
 }
 
 /** Returns the options with which a command starts the nodes of a directory in its own process. */

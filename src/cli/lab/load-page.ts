@@ -19,7 +19,7 @@ export class LoadPage {
     const { LoadSource } = await import('../../lab/load/load-source.js')
     const names = targets.map(({ name }) => name)
     // The cast is safe, because the command opens all its clusters itself.
-    const cluster = targets.find((target) => target.cluster !== undefined)?.cluster as Cluster | undefined
+    const cluster = targets.find(({ address }) => address?.type === 'cluster')?.cluster as Cluster | undefined
     this.source = new LoadSource(`ringspun load, ${names.join(', ')}`, names, cluster)
     this.monitor = await openMonitor(this.http, this.source, (_level, text) => writeError(text))
   }

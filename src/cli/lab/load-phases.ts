@@ -30,6 +30,8 @@ export function endOf({ type }: EventReport, verb: 'is' | 'was'): string | undef
   if (type === 'kill') return `the killed node ${verb} running again and caught up`
   if (type === 'wipe') return `the wiped node ${verb} running again and caught up`
   if (type === 'stall') return `the stalled node ${verb} running again`
+  if (type === 'kill-holder' || type === 'replace-holder') return `a new holder ${verb} serving`
+  if (type === 'stall-holder') return `the holder ${verb} running again`
   if (type === 'isolate') return `the isolated node ${verb} reconnected`
   return type === 'join' || type === 'leave' ? `the transfer of partitions ${verb} complete` : undefined
 }

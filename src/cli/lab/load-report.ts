@@ -355,14 +355,15 @@ export function notesOf(report: LoadReport): string[] {
     )
   }
   if (processor.clients !== undefined) {
-    const all = report.target.startsWith('cluster')
-      ? `, ${processor.process.toFixed(1)} µs including the nodes`
-      : ''
+    const all =
+      report.target.startsWith('cluster') && !report.targetDescription.includes('shared cluster')
+        ? `, ${processor.process.toFixed(1)} µs including the nodes`
+        : ''
     lines.push(`each operation takes ${processor.clients.toFixed(2)} µs of CPU time in client threads${all}`)
   }
   if (processor.server !== undefined)
     lines.push(
-      `each operation takes ${processor.server.toFixed(2)} µs of CPU time in the ${report.cache ? 'holder process' : 'server'}`,
+      `each operation takes ${processor.server.toFixed(2)} µs of CPU time in the ${report.servers.length === 0 ? 'holder process' : 'server'}`,
     )
   lines.push(`the generator was ${percent(generator.busy, 0)} busy, in its busiest client thread`)
   if (lateness !== undefined) {

@@ -86,6 +86,7 @@ const options: readonly Option[] = [
     help: "a fault or membership change, such as '10s kill node 2'; repeatable",
     isRepeatable: true,
   },
+  { name: 'allow-faults', help: 'inject the events even if other programs are using the shared directory' },
   {
     name: 'sla',
     value: 'TEXT',
@@ -108,6 +109,7 @@ const help = `Usage: ringspun load [--target URL] [--workload NAME] [OPTIONS]
 
 Measures throughput and latency, and checks every read against the acknowledged writes. A target is one of:
   cluster:                 a new cluster in this process; cluster:?nodes=4&dir=./load&w=3 sets options of Cluster.open
+  cluster:?shared=true     a cluster in a holder process, for --processes; &dir=./data names its directory
   cache:?memory=64mb       a new shared cluster.cache with this budget; also takes nodes and threads
   redis://HOST:PORT        ringspun serve, Redis, Valkey or a Redis Cluster. The run uses its own keys and deletes them
   rediss://default@HOST    a server with TLS (&ca=FILE names the CA), with the password in RINGSPUN_PASSWORD
@@ -122,6 +124,7 @@ ${optionLines(options)}
 
 Rates: 5000 (at random intervals), fixed:5000, 1000..8000 (ramp), 1000,2000,4000 (steps), sine:1000..8000/60s
 Events: kill, wipe, stall, isolate, heal, join, leave: '10s kill node 2 for 5s', '10s stall node 2 for 500ms'
+Events of a shared cluster: '10s kill holder', '10s stall holder for 2s', '10s replace holder'
 Placeholders in commands: __key__ (a key of the run), __data__ (a value), __rand_int__ (a number below --keys)
 Times: latency counts from when an operation was due, and service time from when it was sent
 
@@ -184,6 +187,7 @@ function loadOptions(given: Arguments): CommonOptions {
     arrivals: given['rate']?.toString() ?? rateOfLevels(sla),
     keys: integerOption(given, 'keys', 1, 100_000_000),
     events: listOption(given, 'event'),
+    allowFaults: given['allow-faults'] === true,
     sla,
     verify: given['no-verify'] !== true,
     histogramLog: given['hdr-log']?.toString(),

@@ -8,7 +8,7 @@
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { attempt } from '../../base/system/attempt.js'
-import type { DataDirectory } from '../../storage/data-directory.js'
+import { type DataDirectory, ringFile } from '../../storage/data-directory.js'
 import { readJson } from '../../storage/json-files.js'
 import type { ClusterOptions } from '../api/api.js'
 import {
@@ -91,4 +91,10 @@ export function lastOptionsOf(dir: string, replicaCount: number | undefined): La
   } catch {
     return { application: fallback, overrides: {} }
   }
+}
+
+/** Returns the options with which a command opens a directory, or undefined if it has no cluster. */
+export function commandOptionsOf(dir: string): LastOptions | undefined {
+  const stored = readJson(join(dir, ringFile)) as { readonly ring?: { readonly copies?: number } } | undefined
+  return stored && lastOptionsOf(dir, stored.ring?.copies)
 }

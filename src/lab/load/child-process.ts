@@ -1,6 +1,6 @@
 // Starts a process that the generator controls, and notices when it exits.
 
-import { type ChildProcess, fork } from 'node:child_process'
+import { type ChildProcess, type ForkOptions, fork } from 'node:child_process'
 import { RingspunError } from '../../base/errors.js'
 
 export interface Child {
@@ -11,9 +11,9 @@ export interface Child {
 }
 
 /** `name` says in an error message which process has failed. */
-export function startChild(program: URL, name: string, execArgv: string[] = []): Child {
+export function startChild(program: URL, name: string, options: ForkOptions = {}): Child {
   // The parent's flags may name a script to evaluate, or an inspector port that is taken.
-  const child = fork(program, { serialization: 'advanced', execArgv })
+  const child = fork(program, { serialization: 'advanced', execArgv: [], ...options })
   const died = new Promise<never>((_, reject) => {
     const fail = (reason: string): void => reject(new RingspunError('load-failed', `${name} ${reason}`))
     child.on('error', ({ message }) => fail(`failed: ${message}`))

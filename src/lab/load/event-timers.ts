@@ -1,13 +1,13 @@
 // Executes the events of a run when they are due, and records how long each of them affected the cluster.
 //
-// Invariant: once the measurement has stopped, no node stays isolated or is kept down, so that every write
-// can be read back.
+// Invariant: once the measurement has stopped, no node stays isolated or is kept down, and no holder stays
+// stalled, so that every write can be read back.
 
 import { sleep } from '../../base/retry.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { clearTimeout, now, setTimeout, threadClock } from '../../runtime/threads/clock.js'
 import type { Recovery } from './event-phases.js'
-import { type Action, changesMembership, isDisruptive, type LoadEvent } from './events.js'
+import { type Action, affectsHolder, changesMembership, isDisruptive, type LoadEvent } from './events.js'
 import type { EventReport } from './report.js'
 import type { Target } from './targets/connection.js'
 
@@ -17,7 +17,7 @@ const pollMs: Millis = 50
 
 export class EventTimers {
   private readonly report: EventReport[] = []
-  private timers: NodeJS.Timeout[] = []
+  private readonly timers: NodeJS.Timeout[] = []
   private readonly open: Promise<void>[] = []
   private lastChange: Promise<void> = Promise.resolve()
   /** The isolations in force, each with its node. */
@@ -28,17 +28,18 @@ export class EventTimers {
   private readonly over = new Set<LoadEvent>()
   /** When the latest disruptive event was due. */
   private latestMs: Millis = 0
+  private hasStalledHolder = false
   private startAt: Millis = 0
   private givesUpAt: Millis = Number.POSITIVE_INFINITY
 
   constructor(
     private readonly events: readonly LoadEvent[],
-    private readonly target: Pick<Target, 'act' | 'nodes' | 'isChanging'>,
+    private readonly target: Pick<Target, 'act' | 'nodes' | 'isChanging' | 'hasHolder'>,
     private readonly onRecovery: (recovery: Recovery) => void = () => {},
   ) {}
 
   /** `startAt` is the start of the measurement, which must not be interrupted until `stop`. */
-  start(startAt: Millis): void {
+  start(startAt: Millis, untilMs?: Millis): void {
     this.startAt = startAt
     for (const event of this.events) {
       const { atMs, action } = event
@@ -46,12 +47,12 @@ export class EventTimers {
       if (action.type === 'isolate' && action.ms !== undefined)
         this.at(atMs + action.ms, () => this.endIsolation(event, atMs + (action.ms as Millis)))
     }
+    if (untilMs !== undefined) this.at(untilMs, () => this.resumeHolder())
   }
 
   /** Cancels the events not yet due, reconnects all nodes, and lets killed nodes restart. */
   async stop(): Promise<void> {
-    for (const timer of this.timers) clearTimeout(timer)
-    this.timers = []
+    await this.cancel()
     await this.reconnect([...this.isolations.keys()])
     for (const [node, until] of this.downUntil) {
       // A node whose downtime is about to end could restart first, and would be killed again.
@@ -60,9 +61,22 @@ export class EventTimers {
     this.downUntil.clear()
   }
 
-  /** Stops waiting for the cluster to recover. */
+  /** Injects no more faults, and stops waiting for the cluster to recover. */
   giveUp(): void {
     this.givesUpAt = 0
+    this.open.push(this.cancel())
+  }
+
+  private cancel(): Promise<void> {
+    for (const timer of this.timers.splice(0)) clearTimeout(timer)
+    return this.resumeHolder()
+  }
+
+  /** The last operations of a run cannot finish while the holder is stalled. */
+  private async resumeHolder(): Promise<void> {
+    if (!this.hasStalledHolder) return
+    this.hasStalledHolder = false
+    await this.undo({ type: 'stall-holder', ms: 0 }, 'resume holder')
   }
 
   /** Waits until the cluster has recovered from all events, and returns their outcomes. */
@@ -83,6 +97,7 @@ export class EventTimers {
     if (action.type === 'heal') this.isolations.clear()
     else this.latestMs = Math.max(this.latestMs, atMs)
     if (action.type === 'isolate') this.isolations.set(event, action.node)
+    this.hasStalledHolder ||= action.type === 'stall-holder'
     if (action.type === 'kill' && action.ms !== undefined) this.downUntil.set(action.node, began + action.ms)
     const error = await this.inOrder(action).then(
       () => undefined,
@@ -137,6 +152,7 @@ export class EventTimers {
 
   private async isOver(event: LoadEvent, elapsedMs: Millis): Promise<boolean> {
     const { action } = event
+    if (affectsHolder(action)) return this.target.hasHolder?.() !== false
     if (action.type === 'heal' || action.type === 'isolate') return !this.isolations.has(event)
     if (action.type === 'join' || action.type === 'leave') return !(await this.target.isChanging())
     if (action.type === 'stall' && elapsedMs >= action.ms) return true

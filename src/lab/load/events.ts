@@ -6,7 +6,7 @@ import { limits } from '../../base/limits.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { optionError } from './option-error.js'
 
-export type Action =
+export type NodeAction =
   | { readonly type: 'wipe' | 'leave'; readonly node: NodeId }
   /** Keeps the node down for `ms`. If that is undefined, the node restarts as soon as it can. */
   | { readonly type: 'kill'; readonly node: NodeId; readonly ms: Millis | undefined }
@@ -15,6 +15,13 @@ export type Action =
   | { readonly type: 'isolate'; readonly node: NodeId; readonly ms: Millis | undefined }
   | { readonly type: 'join'; readonly nodes: number }
   | { readonly type: 'heal' }
+
+/** A fault of the holder process. A stall of 0 ms resumes the holder for the rest of the run. */
+export type HolderAction =
+  | { readonly type: 'kill-holder' | 'replace-holder' }
+  | { readonly type: 'stall-holder'; readonly ms: Millis }
+
+export type Action = NodeAction | HolderAction
 
 export interface LoadEvent {
   /** The time of the event, measured from the start of the run. */
@@ -33,8 +40,11 @@ const forms = [
   '10s heal',
   '10s join 1 node',
   '10s leave node 2',
+  '10s kill holder',
+  '10s stall holder for 2s',
+  '10s replace holder',
 ]
-const verbs = ['kill', 'wipe', 'stall', 'isolate', 'heal', 'join', 'leave']
+const verbs = ['kill', 'wipe', 'stall', 'isolate', 'heal', 'join', 'leave', 'replace']
 const stallMsDefault: Millis = 1_000
 
 const units: Readonly<Record<string, Millis>> = { ms: 1, s: 1_000, m: 60_000, min: 60_000 }
@@ -59,8 +69,8 @@ export function parseEvent(text: string): LoadEvent {
   }
   const rest = words.slice(2).join(' ')
   const action =
-    actionOf(verb as Action['type'], rest) ?? refuse(`${verb} cannot be followed by ${JSON.stringify(rest)}`)
-  const ms = action.type === 'kill' || action.type === 'stall' ? action.ms : undefined
+    actionOf(verb as Verb, rest) ?? refuse(`${verb} cannot be followed by ${JSON.stringify(rest)}`)
+  const ms = 'ms' in action && action.type !== 'isolate' ? action.ms : undefined
   if (ms !== undefined && (ms < 1 || ms > limits.stallMsMax))
     refuse(`a ${verb} must last from 1ms to ${limits.stallMsMax / 1000}s`)
   return { atMs, action, text }
@@ -75,28 +85,47 @@ export function changesMembership({ type }: Action): boolean {
   return type === 'join' || type === 'leave'
 }
 
-function actionOf(type: Action['type'], rest: string): Action | undefined {
+export function affectsHolder(action: Action): action is HolderAction {
+  return action.type.endsWith('-holder')
+}
+
+type Verb = NodeAction['type'] | 'replace'
+
+function actionOf(type: Verb, rest: string): Action | undefined {
   if (type === 'heal') return rest === '' ? { type } : undefined
   if (type === 'join') {
     const count = /^(?:(\d{1,2})(?: nodes?)?|a? ?node)?$/.exec(rest)
     const nodes = Number(count?.[1] ?? 1)
     return count === null || nodes === 0 ? undefined : { type, nodes }
   }
-  const [, number, duration] = /^(?:node )?(\d{1,2})(?: for (\S+))?$/.exec(rest) ?? []
-  if (number === undefined) return undefined
-  const node = Number(number)
+  const [, number, holder, duration] = /^(?:(?:node )?(\d{1,2})|(holder))(?: for (\S+))?$/.exec(rest) ?? []
   const ms = duration === undefined ? undefined : parseDuration(duration)
   if (duration !== undefined && ms === undefined) return undefined
+  if (holder !== undefined) {
+    if (type === 'stall') return { type: 'stall-holder', ms: Math.round(ms ?? stallMsDefault) }
+    return (type === 'kill' || type === 'replace') && ms === undefined
+      ? { type: `${type}-holder` }
+      : undefined
+  }
+  if (number === undefined || type === 'replace') return undefined
+  const node = Number(number)
   if (type === 'isolate') return { type, node, ms }
   if (type === 'stall') return { type, node, ms: Math.round(ms ?? stallMsDefault) }
   if (type === 'kill') return { type, node, ms: ms && Math.round(ms) }
   return ms === undefined ? { type, node } : undefined
 }
 
-/** Rejects events that name a node not in the cluster. Nodes joining during the run get the next numbers. */
+/**
+ * Rejects the events that name a holder, or a node that is not in the cluster. Nodes that join during the run
+ * get the next numbers.
+ */
 export function checkEvents(events: readonly LoadEvent[], nodes: readonly NodeId[]): void {
   const known = new Set(nodes)
   for (const { action, text } of [...events].sort((a, b) => a.atMs - b.atMs)) {
+    if (affectsHolder(action)) {
+      const reason = `event ${JSON.stringify(text)}: the target has no holder process: use the target cluster:?shared=true`
+      throw optionError('events', reason)
+    }
     if (action.type === 'join') {
       const last = Math.max(...known)
       for (let node = 1; node <= action.nodes; node++) known.add(last + node)

@@ -41,9 +41,9 @@ export type OnRow = (row: Row, latencies: RecordableHistogram) => void
 export interface LoadOptions {
   /**
    * What to put under load: an open cluster, the options for a temporary cluster, or a URL. `'cluster:'`
-   * opens a cluster with default options, `'cache:?memory=64mb'` opens a shared cache, and `'empty:'`
-   * responds immediately, which measures the generator's own overhead. Only a custom workload that uses no
-   * cluster can do without a target.
+   * opens a cluster with default options, `'cluster:?shared=true'` one in a holder process,
+   * `'cache:?memory=64mb'` opens a shared cache, and `'empty:'` responds immediately, which measures the
+   * generator's own overhead. Only a custom workload that uses no cluster can do without a target.
    */
   readonly target?: TargetInput
   /**
@@ -133,8 +133,10 @@ export interface LoadOptions {
   readonly reuse?: boolean
   /** Runs even if a server may evict its existing keys to make room. Such a run is refused otherwise. */
   readonly allowEvictions?: boolean
-  /** Faults and membership changes during the run, such as `['10s kill node 2']`. Only for clusters. */
+  /** Faults and membership changes during the run, such as `['10s kill node 2']` or `['10s kill holder']`. */
   readonly events?: readonly string[]
+  /** Kills, stalls or replaces the holder even if other programs are using its directory. */
+  readonly allowFaults?: boolean
   /** Latency targets, such as `['p99.9=20ms@5000rps']`. Missed targets appear in the report's `problems`. */
   readonly sla?: readonly string[]
   /** Bucket properties for a cluster target. They override those of the workload. */
@@ -197,6 +199,7 @@ export const loadShape: Shape<LoadOptions> = {
   keep: checkFlag,
   reuse: checkFlag,
   allowEvictions: checkFlag,
+  allowFaults: checkFlag,
   bucket: onUse,
   verify: checkFlag,
   histogramLog: nonEmptyString('the path of a file'),

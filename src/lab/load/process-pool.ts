@@ -51,7 +51,9 @@ function shareLedger(memory: LedgerMemory): { file: MemoryFile; ledger: ProcessT
 
 function startProcess(task: ProcessTask): { control: ClientControl; pid: number; stop(): Promise<void> } {
   const program = new URL('./client-process.js', import.meta.url)
-  const { child, died, stop } = startChild(program, 'a client process of the load generator', loaderFlags())
+  const { child, died, stop } = startChild(program, 'a client process of the load generator', {
+    execArgv: loaderFlags(),
+  })
   child.send?.(task, () => {})
   const remote = wrap<ClientControl & { run(part: Part): Promise<PartResult> }>(
     processEndpoint(child, 'control'),

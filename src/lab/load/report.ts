@@ -159,8 +159,8 @@ export interface EventReport {
   readonly ms: Millis
   /**
    * How long the event affected the cluster, in milliseconds: until a killed or wiped node was up with all
-   * its data, a stall or an isolation ended, or the partitions of a membership change had moved. Undefined
-   * for `heal`, and if the run did not see the end.
+   * its data, a stall or an isolation ended, a new holder was serving, or the partitions of a membership
+   * change had moved. Undefined for `heal`, and if the run did not see the end.
    */
   readonly lastedMs: Millis | undefined
   /** When a node that was kept down was due to restart, in seconds since the start of the run. */
@@ -176,7 +176,7 @@ export interface ProcessorTime {
   readonly clients: number | undefined
   /** The CPU time in all threads of this process, including the nodes of an in-process cluster. */
   readonly process: number
-  /** The CPU time in a Redis server or in the holder process of `cache:`, if it is known. */
+  /** The CPU time in a Redis server or in a holder process, if it is known. */
   readonly server?: number | undefined
 }
 

@@ -119,8 +119,9 @@ export class LoadRun {
     const settings = await withWorkloadLoaded(checkLoadOptions(options), options.target !== undefined)
     const { histogramLog: path } = options
     const log = path === undefined ? undefined : new (await import('./histogram-log.js')).HistogramLog(path)
-    const hasEvents = settings.events.length > 0
-    const target = await openTarget(options.target ?? 'empty:', settings.target, hasEvents).catch((error) => {
+    const clients = typeof settings.workload === 'string' ? settings.client.clients : 0
+    const faults = { events: settings.events, isAllowed: options.allowFaults === true, clients }
+    const target = await openTarget(options.target ?? 'empty:', settings.target, faults).catch((error) => {
       throw withLimitRemedy(error, false)
     })
     let metronome: Metronome | undefined
@@ -170,6 +171,7 @@ export class LoadRun {
     const { hasOwnPrefix, reuse, isVerified } = this.settings.client
     this.hasStarted = true
     this.settings.onPhase('write')
+    if (!reuse) await this.target.dropBuckets?.(false)
     if (hasOwnPrefix && !reuse) {
       const deleted = await this.cleanUpHere().catch((cause: Error) => {
         throw new RingspunError(
@@ -207,7 +209,7 @@ export class LoadRun {
     const part = { startAt, fromMs, untilMs, warmUpMs }
     this.totals.begin(part)
     this.metronome?.start(part)
-    this.events.start(startAt)
+    this.events.start(startAt, untilMs)
     const meters = [this.steal, this.targetCpu, this.otherPrograms]
     if (warmUpMs === 0) for (const meter of meters) meter.start()
     try {
@@ -402,9 +404,7 @@ export class LoadRun {
       this.target.cluster === undefined &&
       Object.keys(this.settings.client.bucket).some((name) => name !== 'conflicts')
     )
-      warnings.push(
-        'the bucket properties were not applied, because the target is not a cluster in this process',
-      )
+      warnings.push('the bucket properties were not applied, because the target is not a cluster')
     const { dir, durability } = this.target.cluster?.options ?? {}
     const isImplicit = durability !== 'memory' && this.settings.client.bucket.durability === undefined
     if (dir !== undefined && isImplicit && properties?.durability === 'memory')
@@ -451,8 +451,11 @@ export class LoadRun {
         failure = error as Error
       }
     }
-    if (failure === undefined) return undefined
     if (!isClean) await this.cleanUpHere().catch(() => {})
+    await this.target.dropBuckets?.(true).catch((error: Error) => {
+      failure ??= error
+    })
+    if (failure === undefined) return undefined
     return `keys that start with ${this.target.prefix} may be left on the target: ${failure.message}`
   }
 

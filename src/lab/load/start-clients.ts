@@ -29,7 +29,7 @@ export function startClients(
     if (target.address === undefined || target.address.type === 'cluster')
       throw optionError(
         'processes',
-        'other processes cannot reach a cluster in this process: use --threads, or the target cache:',
+        'other processes cannot reach a cluster in this process: use --threads, or add shared=true to the target',
       )
     if (typeof workload === 'string') return startClientProcesses(settings, workload, target.address, memory)
     throw optionError(

@@ -101,7 +101,10 @@ function failuresOf(report: Evidence): string[] {
         : `the latency was ${ms.toFixed(3)} ms${scope}`
     problems.push(`${text} is not met: ${latency} at ${Math.round(perSecond)} operations per second`)
   }
-  if (outages.totalMs > Math.max(toleratedOutageMs, failedShareMax * seconds * 1000))
+  // An event of the holder interrupts all writes by design, so only a service level judges its length.
+  const ofHolder = events.filter(({ type }) => type?.endsWith('-holder'))
+  const plannedMs = ofHolder.reduce((sum, { lastedMs = 0 }) => sum + lastedMs, 0)
+  if (outages.totalMs - plannedMs > Math.max(toleratedOutageMs, failedShareMax * seconds * 1000))
     problems.push(`outages of the target took ${inSeconds(outages.totalMs)} of ${inSeconds(seconds * 1000)}`)
   if (unfinished && operations === 0) return problems
   if (operations === failed) return [...problems, 'no operation succeeded']

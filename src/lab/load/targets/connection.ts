@@ -12,6 +12,7 @@ import type {
   ClusterOptions,
 } from '../../../client/api/api.js'
 import type { NodeStatus } from '../../../client/api/reports.js'
+import type { SharedClusterOptions } from '../../../processes/api.js'
 import type { RedisAddress } from '../../../redis-client/address.js'
 import type { Receiver } from '../../../redis-client/pipe.js'
 import type { Action, LoadEvent } from '../events.js'
@@ -135,15 +136,32 @@ export function failureOf(error: unknown): Failure {
 
 /** A client thread's target address. All keys of a run start with `prefix`, so cleanup deletes no others. */
 export type Address =
-  | { readonly type: 'cluster'; readonly handle: ClusterHandle; readonly prefix: string }
+  | ({ readonly type: 'cluster'; readonly handle: ClusterHandle } & Placement)
+  | ({ readonly type: 'shared'; readonly options: SharedClusterOptions } & Placement)
   | RedisTargetAddress
   | CacheAddress
   | { readonly type: 'empty' }
 
+/** The names that belong to a run in a directory (run-scope.ts). */
+export interface Scope {
+  /** The start of every name, such as `load.0:`. */
+  readonly name: string
+  /** The start of every transaction ID. It is new in each run, because receipts outlive the buckets. */
+  readonly run: string
+  /** Set in an application's directory, whose own defaults must stay: the defaults of the run's buckets. */
+  readonly defaults?: Partial<BucketProperties> | undefined
+}
+
+/** Where a run keeps its data in a cluster. */
+export interface Placement {
+  readonly prefix: string
+  /** Undefined if the workload may use any name, because the cluster is temporary or the caller's own. */
+  readonly scope?: Scope | undefined
+}
+
 export interface CacheAddress {
   readonly type: 'cache'
-  readonly dir: string
-  readonly options: ClusterOptions
+  readonly options: SharedClusterOptions
   /** The cache's memory budget in bytes. */
   readonly budget: number
 }
@@ -211,7 +229,7 @@ export interface Target {
   readonly description: string
   /** Undefined if only the calling thread can use the target. */
   readonly address: Address | undefined
-  /** The cluster, if it is in this process. */
+  /** The cluster, if the target is one. */
   readonly cluster: AttachedCluster | undefined
   /** Whether the target's data is discarded after the run, so that no keys need to be deleted. */
   readonly isTemporary: boolean
@@ -228,10 +246,17 @@ export interface Target {
   nodes(): Promise<readonly Pick<NodeStatus, 'node' | 'state' | 'complete'>[]>
   /** Whether partitions are moving because of a membership change. */
   isChanging(): Promise<boolean>
+  /** Whether this process is attached to a holder that no event has killed, stalled or replaced. */
+  hasHolder?(): boolean
+  /** Drops the buckets of the run's scope: before the run only the workload's own, and afterwards all. */
+  dropBuckets?(isOver: boolean): Promise<void>
   close(): Promise<void>
 }
 
-export type TargetInput = string | Cluster | AttachedCluster | ClusterOptions
+/** The options of `Cluster.open`. A shared cluster without `dir` gets a temporary directory. */
+export type TargetOptions = ClusterOptions & Partial<Pick<SharedClusterOptions, 'shared'>>
+
+export type TargetInput = string | Cluster | AttachedCluster | TargetOptions
 
 export interface TargetSettings {
   /** The prefix of all keys of the run. */
@@ -241,10 +266,22 @@ export interface TargetSettings {
   readonly pipeline: number | undefined
 }
 
+/** What a target must know about the run's faults when it is opened. */
+export interface FaultPlan {
+  readonly events: readonly LoadEvent[]
+  /** Whether the faults may affect other programs. */
+  readonly isAllowed: boolean
+  /** The number of client threads or processes, apart from the calling thread. */
+  readonly clients: number
+}
+
+/** Ends a prefix that the user has chosen. */
+export const chosenPrefixEnd = 'ringspun-load:'
+
 /**
  * Returns the prefix for the keys of a run. The user's choice is extended, because cleanup deletes every key
  * under the prefix, and an application may have keys under the same one.
  */
 export function prefixFor(chosen: string | undefined): string {
-  return chosen === undefined ? `load:${randomBytes(5).toString('hex')}:` : `${chosen}ringspun-load:`
+  return chosen === undefined ? `load:${randomBytes(5).toString('hex')}:` : chosen + chosenPrefixEnd
 }

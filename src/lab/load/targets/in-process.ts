@@ -26,10 +26,13 @@ import {
   type Guarantees,
   guaranteesOf,
   type Observations,
+  type Placement,
   type Scanned,
   type Target,
+  type TargetOptions,
 } from './connection.js'
 import { openOwnCluster } from './own-cluster.js'
+import { dropScope, newScope, viewOf } from './run-scope.js'
 import { optionsInUrl } from './target-url.js'
 
 /** Returns the cluster's default properties, overridden by those that the workload and the caller set. */
@@ -73,14 +76,18 @@ export function forward<T>(result: Promise<T>, receiver: Receiver<T>): void {
 
 export async function connectToCluster(
   cluster: AttachedCluster,
-  prefix: string,
+  { prefix, scope }: Placement,
   wanted: Partial<BucketProperties>,
   isOwn: boolean,
 ): Promise<Connection> {
   const properties = propertiesFor(cluster, wanted)
   const name = bucketNameFor(properties)
-  await cluster.setBucket(name, properties)
-  return new ClusterConnection(cluster, name, prefix, () => (isOwn ? cluster.close() : Promise.resolve()))
+  const { view = cluster, clearCaches } = scope === undefined ? {} : viewOf(cluster, scope)
+  // In an application's directory, the generator's own bucket is dropped with the workload's.
+  const owner = scope?.defaults === undefined ? cluster : view
+  await owner.setBucket(name, properties)
+  const close = () => (isOwn ? cluster.close() : Promise.resolve())
+  return new ClusterConnection(view, owner, name, prefix, close, clearCaches)
 }
 
 class ClusterConnection implements Connection {
@@ -94,14 +101,16 @@ class ClusterConnection implements Connection {
 
   constructor(
     readonly cluster: AttachedCluster,
+    owner: AttachedCluster,
     name: string,
     private readonly prefix: string,
     readonly close: () => Promise<void>,
+    private readonly clearCaches?: () => Promise<unknown>,
   ) {
-    this.bucket = cluster.bucket(name, { codec: 'bytes' })
+    this.bucket = owner.bucket(name, { codec: 'bytes' })
     this.properties = this.bucket.properties
     this.guarantees = guaranteesOf(this.properties)
-    this.collecting = cluster.bucket<Uint8Array | Uint8Array[]>(name, {
+    this.collecting = owner.bucket<Uint8Array | Uint8Array[]>(name, {
       codec: 'bytes',
       ...(this.guarantees.keepsSiblings && { merge: (a, b) => [a, b].flat() }),
     })
@@ -160,6 +169,7 @@ class ClusterConnection implements Connection {
   }
 
   async cleanUp(scans: boolean): Promise<number> {
+    await this.clearCaches?.()
     return scans ? this.bucket.clear({ prefix: this.prefix }) : 0
   }
 }
@@ -167,9 +177,9 @@ class ClusterConnection implements Connection {
 // An in-process cluster as a target. Either the caller has opened it, or it is opened for the run.
 
 /** Parses a URL such as `cluster:?nodes=4&dir=./load` into options that `Cluster.open` takes and checks. */
-export function parseClusterUrl(text: string): ClusterOptions {
-  const options: ClusterOptions = optionsInUrl(text, 'cluster:?nodes=4&dir=./load')
-  if (options.store !== undefined && options.dir === undefined)
+export function parseClusterUrl(text: string): TargetOptions {
+  const options: TargetOptions = optionsInUrl(text, 'cluster:?nodes=4&dir=./load')
+  if (options.store !== undefined && options.dir === undefined && !options.shared)
     throw optionError('target', `store=${options.store} has no effect in memory: add dir=PATH to the target`)
   return options
 }
@@ -181,20 +191,31 @@ export async function openCluster(options: ClusterOptions, name: string, prefix:
   const description = isTemporary
     ? `a temporary in-memory cluster of ${nodes} nodes in this process, not a running server`
     : `a cluster of ${nodes} nodes in the directory ${options.dir}`
-  return { ...targetOfCluster(cluster, name, prefix), description, isTemporary, close: () => cluster.close() }
+  const scope = isTemporary ? undefined : newScope(prefix)
+  return {
+    ...targetOfCluster(cluster, name, { prefix, scope }),
+    description,
+    isTemporary,
+    ...(scope && { dropBuckets: (isOver) => dropScope(cluster, scope, isOver) }),
+    close: () => cluster.close(),
+  }
 }
 
-export function targetOfCluster(cluster: Cluster | AttachedCluster, name: string, prefix: string): Target {
+export function targetOfCluster(
+  cluster: Cluster | AttachedCluster,
+  name: string,
+  placement: Placement,
+): Target {
   const own = 'faults' in cluster ? cluster : undefined
   const observe = observerOf(cluster)
   return {
     name,
     description: 'a cluster that the program has opened',
-    address: own && { type: 'cluster', handle: own.handle(), prefix },
+    address: own && { type: 'cluster', handle: own.handle(), ...placement },
     cluster,
     isTemporary: false,
-    prefix,
-    connect: (bucket) => connectToCluster(cluster, prefix, bucket, false),
+    prefix: placement.prefix,
+    connect: (bucket) => connectToCluster(cluster, placement, bucket, false),
     observe: async () => observe(),
     checkEvents: async (events) => {
       if (events.length === 0) return
@@ -217,7 +238,7 @@ export function targetOfCluster(cluster: Cluster | AttachedCluster, name: string
   }
 }
 
-function observerOf(cluster: AttachedCluster): () => Observations {
+export function observerOf(cluster: AttachedCluster): () => Observations {
   const evictions = new CounterSum<NodeId>()
   const starts = new CounterSum<NodeId>()
   let wasUnhealthy = false

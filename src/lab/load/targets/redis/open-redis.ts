@@ -4,7 +4,7 @@ import type { ClusterStatus } from '../../../../client/api/reports.js'
 import { nameOf, parseRedisUrl } from '../../../../redis-client/address.js'
 import type { Pipe } from '../../../../redis-client/pipe.js'
 import { openRouter } from '../../../../redis-client/router.js'
-import { type Action, checkEvents, type LoadEvent } from '../../events.js'
+import { checkEvents, type LoadEvent, type NodeAction } from '../../events.js'
 import { optionError } from '../../option-error.js'
 import type { RedisTargetAddress, Target, TargetSettings } from '../connection.js'
 import { lastChangeDone } from '../in-process.js'
@@ -34,7 +34,7 @@ export async function openRedis(
     observe: () => observer.observe(),
     checkEvents: (events) => check(pipe, isRingspun, events),
     act: async (action) => {
-      for (const words of commandsOf(action)) {
+      for (const words of commandsOf(action as NodeAction)) {
         if (words[0] === 'RS.PLAN') await lastChangeDone(() => isChanging(pipe))
         await pipe.send(words)
       }
@@ -62,7 +62,7 @@ async function check(pipe: Pipe, isRingspun: boolean, events: readonly LoadEvent
   )
   for (const { text, action } of events) {
     // The server checks its permissions first, and then rejects the unknown subcommand without any effect.
-    const [[command]] = commandsOf(action) as [[string]]
+    const [[command]] = commandsOf(action as NodeAction) as [[string]]
     // Only a real stall shows whether its nodes have threads that can be stalled.
     const probe = action.type === 'stall' ? ['STALL', String(ring.nodes[0]?.node), '1'] : ['CHECK']
     const reply = await pipe.send([command, ...probe]).then(String, (error: Error) => error.message)
@@ -79,7 +79,7 @@ async function check(pipe: Pipe, isRingspun: boolean, events: readonly LoadEvent
   throw optionError('events', `event ${JSON.stringify(timedKill.text)}: ${reason}`)
 }
 
-function commandsOf(action: Action): string[][] {
+function commandsOf(action: NodeAction): string[][] {
   switch (action.type) {
     case 'kill':
       return [['RS.FAULT', 'KILL', String(action.node), ...(action.ms ? [String(action.ms)] : [])]]

@@ -1,5 +1,6 @@
-// The entry point of the holder process for a target `cache:` with events. An ordinary holder lets no other
-// process inject faults, so the generator starts this one, and controls it over their private channel.
+// The entry point of the holder process for a shared target whose events affect nodes. An ordinary holder
+// lets no other process inject faults, so the generator starts this one, and controls it over their private
+// channel.
 //
 // Invariant: the process exits with its parent.
 
@@ -11,8 +12,7 @@ import { followParent, processEndpoint } from '../process-endpoint.js'
 import type { Target } from './connection.js'
 import { targetOfCluster } from './in-process.js'
 
-export interface HolderControl
-  extends Pick<Target, 'observe' | 'checkEvents' | 'act' | 'nodes' | 'isChanging'> {
+export interface HolderControl extends Pick<Target, 'checkEvents' | 'act' | 'isChanging' | 'close'> {
   /** Resolves when other processes can attach. Call it before any other method. */
   open(options: ClusterOptions & { readonly dir: string }): Promise<void>
 }
@@ -20,14 +20,13 @@ export interface HolderControl
 let target: Target
 const control: HolderControl = {
   open: async (options) => {
-    const { cluster } = await serveDirectory({ ...options, log: () => {} })
-    target = targetOfCluster(cluster, 'cache:', '')
+    const { cluster, close } = await serveDirectory({ ...options, log: () => {} })
+    target = { ...targetOfCluster(cluster, '', { prefix: '' }), close }
   },
-  observe: () => target.observe(),
   checkEvents: (events) => target.checkEvents(events),
   act: (action) => target.act(action),
-  nodes: () => target.nodes(),
   isChanging: () => target.isChanging(),
+  close: () => target.close(),
 }
 
 followParent()
