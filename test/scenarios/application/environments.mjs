@@ -35,12 +35,12 @@ const stories = {
     say({ value: (await cluster.bucket('b').get('a')).value })
     await cluster.close()
   },
-  /** Opens and closes a cluster ten times, and reports the address space of the process after each. */
+  /** Opens and closes a cluster ten times, and reports the process's writable address space after each. */
   async again() {
     const sizes = []
     for (let i = 0; i < 10; i++) {
       await useOnce()
-      const [, kib] = /^VmSize:\s+(\d+)/m.exec(readFileSync('/proc/self/status', 'utf8'))
+      const [, kib] = /^VmData:\s+(\d+)/m.exec(readFileSync('/proc/self/status', 'utf8'))
       sizes.push(Math.round(kib / 1024))
     }
     say(sizes)
