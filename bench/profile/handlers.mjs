@@ -6,6 +6,8 @@
 import { crc32 } from 'node:zlib'
 import { Writer } from '../../dist/base/bytes.js'
 import { seededRandom } from '../../dist/base/random.js'
+import { ListMemory } from '../../dist/core/indexing/list-memory.js'
+import { createListMemory } from '../../dist/core/indexing/list-view.js'
 import { singleAddress } from '../../dist/core/protocol/address.js'
 import { decodeEnvelope, encodeEnvelope } from '../../dist/core/protocol/codec.js'
 import { createRing, hashOf } from '../../dist/core/ring/ring.js'
@@ -173,6 +175,7 @@ function makeStorage() {
     trees: new Trees(partitions),
     derived: new DerivedRows(memory, partitions),
     shadowed: new ShadowedValues(),
+    lists: new ListMemory(createListMemory(0)),
     sequence: 0,
   }
 }

@@ -244,6 +244,25 @@ async function objectBuffer() {
   record('object buffer', steps, memory)
 }
 
+async function sortedLists() {
+  const { createListMemory, listFlag } = await load('core/indexing/list-view')
+  const { ListMemory } = await load('core/indexing/list-memory')
+  const { ListReader } = await load('core/indexing/list-reader')
+  const { SortedList } = await load('core/indexing/sorted-list')
+  const memory = createListMemory(0)
+  let list
+  const steps = {
+    create: () => {
+      list = new SortedList(new ListMemory(memory), 'name', false)
+    },
+    ...stepsFor(Object.keys(listFlag), (flag) => list.publish(listFlag[flag] | listFlag.isReady, 7)),
+    load: () => list.fill({ from: 'a', to: 'b\u0100' }, [{ entry: 'b', ends: Number.POSITIVE_INFINITY }]),
+    add: () => list.move(undefined, { entry: 'a', ends: 7 }),
+    read: () => new ListReader(memory).read('name', { from: 'a', to: 'b', limit: 1, isReverse: false }, 0),
+  }
+  record('sorted lists', steps, memory)
+}
+
 export async function sharedTables() {
   const parts = [
     statusAndCounters,
@@ -255,6 +274,7 @@ export async function sharedTables() {
     threadTables,
     mailbox,
     objectBuffer,
+    sortedLists,
   ]
   for (const part of parts) await part()
   const { fenceBytes, unfenced } = await load('base/system/fence-file')

@@ -143,17 +143,21 @@ export const limits = {
   /** Length of the string prefix that an index sorts by. Strings with the same prefix are ordered by key. */
   indexedTextBytesMax: KiB,
   /**
-   * Maximum heap on one node for index entries that are not on disk: those of memory-only buckets, and of a
-   * cluster without a directory. A range over an index that does not fit fails, but writes continue.
+   * Maximum size on one node of the index entries that are not on disk: those of memory-only buckets, and of
+   * a cluster without a directory. A range over an index that does not fit fails, but writes continue.
    */
   sortedBytesMax: 512 * MiB,
-  /** Maximum heap on one node for caching the index entries on disk; at most a quarter of `memory`. */
+  /** Maximum size on one node of the cache for the index entries on disk; at most a quarter of `memory`. */
   listCacheBytesMax: 64 * MiB,
+  /** Maximum shared memory on one node for both, including free room. Less if `memory` is below 64 MiB. */
+  listMemoryBytesMax: 1024 * MiB,
+  /** Maximum number of entries in a range that is counted in shared memory. The nodes count a longer one. */
+  sharedCountMax: 1024,
   /** Maximum number of keys in a listing that the sorted key list serves. A longer listing scans. */
   narrowKeysMax: 8_192,
   /** Maximum number of key lists on one node that only listings asked for. Further buckets are scanned. */
   automaticListsMax: 256,
-  /** Maximum heap on one node for those lists; at most a sixteenth of the node's share of the heap. */
+  /** Maximum size on one node of those lists; at most a sixteenth of the node's share of the heap. */
   automaticListBytesMax: 64 * MiB,
   /** Maximum number of events queued for one watch or subscription until the application consumes them. */
   eventsWaitingMax: 16_384,

@@ -161,7 +161,7 @@ const nodes: readonly Metric[] = [
   nodeField('ringspun_node_heap_bytes', 'Bytes of the JavaScript heap.', 'heapBytes'),
   nodeField(
     'ringspun_node_list_bytes',
-    'Heap bytes used by the sorted lists for range queries.',
+    'Estimated bytes of the sorted lists for range queries.',
     'listBytes',
   ),
   nodeField('ringspun_node_batches_total', 'Batches written to disk.', 'commits'),

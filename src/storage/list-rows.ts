@@ -12,8 +12,8 @@
 import { float64At, Malformed, Reader, Writer } from '../base/bytes.js'
 import { isSealed, sealed } from '../base/crc.js'
 import type { Incarnation, Millis } from '../base/units.js'
+import type { IndexEntry } from '../core/indexing/list-piece.js'
 import { type Bounds as EntryBounds, end } from '../core/indexing/pages.js'
-import type { IndexEntry } from '../core/indexing/sorted-list.js'
 import type { Bounds } from './row-keys.js'
 import type { Row, RowKey, Write } from './store.js'
 

@@ -208,7 +208,9 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
   'docs/guides/ranges.md': [
     ['# by default and at most #, or # with', rangeLimit, limits.walkRowsMax, limits.listedKeysMax],
     ['the first # bytes', limits.indexedTextBytesMax],
-    ['on its heap, up to #', limits.listCacheBytesMax],
+    ['in shared memory, up to #', limits.listCacheBytesMax],
+    ['A `count` of up to # entries', limits.sharedCountMax],
+    ['more than # of shared memory', limits.listMemoryBytesMax],
     ['indexes exceed #', limits.sortedBytesMax],
   ],
   'docs/guides/transactions.md': [

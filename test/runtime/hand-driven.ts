@@ -3,6 +3,8 @@
 
 import { seededRandom } from '../../dist/base/random.js'
 import type { Key, Millis } from '../../dist/base/units.js'
+import { ListMemory } from '../../dist/core/indexing/list-memory.js'
+import { createListMemory } from '../../dist/core/indexing/list-view.js'
 import type { Envelope } from '../../dist/core/protocol/envelope.js'
 import type { JournalHooks } from '../../dist/runtime/commit/journal.js'
 import { Trees } from '../../dist/runtime/commit/trees.js'
@@ -170,6 +172,7 @@ export function handDriven(
     trees: new Trees(16),
     derived: new UnwrittenDerivedRows(memory, 16),
     shadowed: new ShadowedValues(),
+    lists: new ListMemory(createListMemory(0)),
     sequence: 10,
     logged: true,
   }

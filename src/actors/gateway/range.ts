@@ -204,7 +204,7 @@ function nodesToAsk(
   { envelope, ring, hinted, responses }: PendingRange,
   request: RequestId,
 ): ReadonlySet<NodeId> | 'none' | 'too-few' {
-  const { type, n, r, limit } = envelope.message
+  const { type, n, r, limit, isForAll } = envelope.message
   const chosen = new Set<NodeId>()
   // A count needs every node to have finished counting.
   let isStuck = limit === 0 && [...responses.values()].includes('recovering')
@@ -240,7 +240,7 @@ function nodesToAsk(
       isStuck = true
   }
   // Query all nodes: a count compares them, and a listing must keep each node's list in use.
-  if (limit === 0 || type === 'try-range')
+  if (limit === 0 || type === 'try-range' || isForAll)
     for (const node of ring.nodes) if (!responses.has(node) && isReadable(state, node)) chosen.add(node)
   return isStuck ? 'none' : chosen
 }
@@ -277,7 +277,7 @@ function respondWithRange(pending: PendingRange, turn: GatewayTurn): void {
     envelope.message.isSkipped === true &&
     hintPages.length === 0 &&
     !fetched.some(({ hasShadowed }) => hasShadowed) &&
-    (isSame || areVouchedFor(pending, textsIn(entries)))
+    (isSame || areEntriesVouchedFor(pending, entries))
   const found = { entries, isCut, count: -1, isCertain, areProbesEmpty: areProbesEmpty(pending) }
   turn.send(client, { type: 'range-answered', ...found }, envelope.request)
 }
@@ -288,25 +288,32 @@ function areProbesEmpty({ responses, hintPages }: PendingRange): boolean {
   return [...responses.values()].every((each) => typeof each === 'string' || each.areProbesEmpty === true)
 }
 
-/** Whether r complete primaries have listed each entry. Lagging and former replicas list outdated ones. */
-function areVouchedFor(
+function areEntriesVouchedFor(
   { envelope, ring, hinted, responses }: PendingRange,
-  entries: readonly string[],
+  entries: Uint8Array,
 ): boolean {
-  const { prefix, fields, n, r } = envelope.message
   const listed = new Map<NodeId, ReadonlySet<string>>()
   for (const [node, response] of responses)
     if (typeof response !== 'string') listed.set(node, new Set(textsIn(response.entries)))
+  const counts = (node: NodeId, partition: Partition) =>
+    isComplete(responses.get(node) as EntriesFetched, ring, partition) &&
+    hinted.get(partition)?.includes(node) !== true
+  return areVouchedFor(ring, envelope.message, textsIn(entries), listed, counts)
+}
+
+/** Whether r complete primaries have listed each entry. Lagging and former replicas list outdated ones. */
+export function areVouchedFor(
+  ring: Ring,
+  { prefix, fields, n, r }: Pick<Range, 'prefix' | 'fields' | 'n' | 'r'>,
+  entries: readonly string[],
+  listed: ReadonlyMap<NodeId, ReadonlySet<string>>,
+  counts: (node: NodeId, partition: Partition) => boolean,
+): boolean {
   return entries.every((entry) => {
-    const partition = partitionOf(
-      ring,
-      hashOf(ring, (prefix + entry.slice(keyAt(entry, fields.length))) as Key),
-    )
+    const key = (prefix + entry.slice(keyAt(entry, fields.length))) as Key
+    const partition = partitionOf(ring, hashOf(ring, key))
     const vouches = (node: NodeId, slot: number) =>
-      slot < n &&
-      listed.get(node)?.has(entry) === true &&
-      isComplete(responses.get(node) as EntriesFetched, ring, partition) &&
-      hinted.get(partition)?.includes(node) !== true
+      slot < n && listed.get(node)?.has(entry) === true && counts(node, partition)
     return preferenceList(ring, partition).filter(vouches).length >= r
   })
 }

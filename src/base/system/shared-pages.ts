@@ -31,6 +31,8 @@ export interface MemoryName {
   readonly file: number
   readonly from: number
   readonly bytes: number
+  /** Set for a region that starts smaller, and that each process grows up to `bytes`. */
+  readonly firstBytes?: number
   /** Set for a region that the next holder process may want (shared-memory.ts). */
   readonly keeping?: { readonly kind: string; readonly directory: string; readonly since: number }
   /** Set for the status table: the file to map over its end (fence-file.ts). */
@@ -58,7 +60,7 @@ const lost: SharedArrayBuffer[] = []
 
 /** Replaces the pages of a new buffer, which no other thread may know yet. */
 export function replacePages(memory: SharedArrayBuffer, file: number, from: number): void {
-  mapEnd(memory, memory.byteLength, PROT_READ | PROT_WRITE, file, from)
+  mapEnd(memory, memory.maxByteLength, PROT_READ | PROT_WRITE, file, from)
 }
 
 /** Replaces the last `bytes` of a new buffer with the start of a file. They must never be written. */
@@ -74,7 +76,7 @@ function mapEnd(
   from: number,
 ): void {
   const { pageBytes, addressOf, mmap, errorName } = system()
-  const at = addressOf(memory) + BigInt(memory.byteLength - bytes)
+  const at = addressOf(memory) + BigInt(memory.maxByteLength - bytes)
   if (at % BigInt(pageBytes) !== 0n) throw new Error('the memory is not page-aligned')
   if (mmap(at, wholePages(bytes), protection, MAP_SHARED | MAP_FIXED, file, from) === at) return
   lost.push(memory)
@@ -97,13 +99,13 @@ export class MemoryFile {
     control(file, F_ADD_SEALS, F_SEAL_SEAL | F_SEAL_SHRINK)
   }
 
-  /** Appends a zero-filled region, and returns its offset. */
-  add(bytes: number): number {
+  /** Appends a zero-filled region, and returns its offset. Only its first `usedBytes` are sure to be used. */
+  add(bytes: number, usedBytes = bytes): number {
     const from = this.bytes
     const more = wholePages(bytes)
     ftruncateSync(this.descriptor, from + more)
     this.bytes = from + more
-    if (isOvercommitDisabled()) this.allocate(from, more)
+    if (isOvercommitDisabled()) this.allocate(from, wholePages(usedBytes))
     return from
   }
 

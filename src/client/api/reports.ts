@@ -57,7 +57,7 @@ export interface NodeStatus {
   readonly heapBytes: number
   /** The entries of indexes and key orders that the node holds in memory. */
   readonly listEntries: number
-  /** The estimated heap size of those entries, in bytes. */
+  /** The estimated size of those entries, in bytes. */
   readonly listBytes: number
   /** The sorted key lists that the node keeps or builds only because their buckets are listed repeatedly. */
   readonly listsAutomatic: number

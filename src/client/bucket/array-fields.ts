@@ -6,35 +6,22 @@
 // is skipped if the response to the range itself shows that there are none.
 
 import { RingspunError, withRemedy } from '../../base/errors.js'
-import { termsOfType } from '../../core/indexing/terms.js'
 import { isPlainObject } from '../arguments/call-arguments.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { withIsolation } from '../transactions/reads.js'
-import { type GivenTerm, limitDefault, type Query } from './range-query.js'
+import {
+  type GivenTerm,
+  limitDefault,
+  onePerField,
+  type Query,
+  termsBefore,
+  unordered,
+} from './range-query.js'
 import { fetchEntries, type Ranged, RangeReader } from './range-reader.js'
-
-const unordered = termsOfType('unordered')
-
-/** Returns the prefixes of the entries that `checkArrayFields` would read, if any field has a bound. */
-export function arrayProbes(query: Query): string[] | undefined {
-  if (query.terms.length === 0) return undefined
-  return onePerField(query).map(({ field }) => termsBefore(query, field) + unordered.from)
-}
-
-function onePerField({ terms }: Query): GivenTerm[] {
-  return terms.filter(({ field }, at) => field === at)
-}
-
-function termsBefore({ terms }: Query, field: number): string {
-  return terms
-    .slice(0, field)
-    .map(({ term }) => term)
-    .join('')
-}
 
 /** Checks each field that has a bound, among the entries that match the bounds of the earlier fields. */
 export async function checkArrayFields<T>(bucket: Ranged<T>, core: ClusterCore, query: Query): Promise<void> {
-  await Promise.all(onePerField(query).map((given) => checkField(bucket, core, query, given)))
+  await Promise.all(onePerField(query.terms).map((given) => checkField(bucket, core, query, given)))
 }
 
 async function checkField<T>(
@@ -43,9 +30,9 @@ async function checkField<T>(
   query: Query,
   { option, field }: GivenTerm,
 ): Promise<void> {
-  const begin = termsBefore(query, field)
+  const begin = termsBefore(query.terms, field)
   const bounded = { ...query, from: begin + unordered.from, to: begin + unordered.to, isReverse: false }
-  if ((await fetchEntries(bucket, core, { ...bounded, limit: 1 })).entries.length === 0) return
+  if ((await fetchEntries(bucket, core, query, { ...bounded, limit: 1 })).entries.length === 0) return
   const name = query.names[field] as string
   const hasArray = await withIsolation(core, bucket, query.waits, async (view) => {
     const pages = { ...bounded, limit: limitDefault, hasValues: true, isText: false }

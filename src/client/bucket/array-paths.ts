@@ -42,8 +42,8 @@ export async function checkArrayPaths<T>(bucket: Ranged<T>, core: ClusterCore, q
 
 /** Returns some values of the bucket, or undefined if the index has an entry. */
 async function sampleOf<T>(bucket: Ranged<T>, core: ClusterCore, query: Query): Promise<T[] | undefined> {
-  const first = { ...query, from: '', to: end, limit: 1, isReverse: false }
-  if ((await fetchEntries(bucket, core, first)).entries.length > 0) return undefined
+  const first = { from: '', to: end, limit: 1, isReverse: false }
+  if ((await fetchEntries(bucket, core, query, first)).entries.length > 0) return undefined
   const valuesOf = (object: StoredObject) => bucket.valuesOf(object, true, undefined, bucket.asOf ?? wall())
   const sample: T[] = []
   const options = { ...query.waits, limit: sampleSize }

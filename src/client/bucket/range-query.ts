@@ -6,7 +6,14 @@ import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Millis } from '../../base/units.js'
 import { type Bounds, boundsAfter, end } from '../../core/indexing/pages.js'
-import { type Field, fieldOf, firstOrdered, prefixTermOf, termsOf } from '../../core/indexing/terms.js'
+import {
+  type Field,
+  fieldOf,
+  firstOrdered,
+  prefixTermOf,
+  termsOf,
+  termsOfType,
+} from '../../core/indexing/terms.js'
 import type { KeyInput, KeyTypes, RequestOptions } from '../api/api.js'
 import type { RangeBounds, RangeOptions } from '../api/listings.js'
 import type { Indexes } from '../arguments/indexes.js'
@@ -61,6 +68,8 @@ export interface Query extends Bounds {
   readonly waits: RequestOptions
   /** Set if the nodes are to look for arrays as well (array-fields.ts). */
   readonly probes?: readonly string[] | undefined
+  /** Set if the nodes must be asked with messages, which the explanation shows. */
+  readonly isExplained?: boolean | undefined
 }
 
 export interface PageQuery extends Query {
@@ -81,8 +90,17 @@ export interface FirstQuery extends PageQuery {
 export function pageQuery(bucket: Indexed, options: RangeOptions<keyof KeyTypes>): FirstQuery {
   checkOptions(options, rangeShape, 'range')
   const { limit = limitDefault, cursor, values: hasValues = true } = options
+  const { names, fields, terms, from, to, waits } = queryOf(bucket, options)
+  // A spread would cost as much as reading the page from shared memory.
   const query = {
-    ...queryOf(bucket, options),
+    names,
+    fields,
+    terms,
+    from,
+    to,
+    waits,
+    probes: arrayProbes(terms),
+    isExplained: options.explain,
     isReverse: options.reverse ?? false,
     limit: checkInteger('limit', limit, 1, hasValues ? limits.walkRowsMax : limits.listedKeysMax),
     hasValues,
@@ -131,6 +149,22 @@ export function queryOf({ name, properties, declared, warnings }: Indexed, optio
   const waits = copyWaitOptions(options, 'range')
   checkWaitOptions(waits)
   return { names, fields: names.map(fieldOf), terms, from, to, waits }
+}
+
+export const unordered = termsOfType('unordered')
+
+/** Returns the prefixes of the entries that array-fields.ts would read, if any field has a bound. */
+export function arrayProbes(terms: readonly GivenTerm[]): string[] | undefined {
+  if (terms.length === 0) return undefined
+  return onePerField(terms).map(({ field }) => termsBefore(terms, field) + unordered.from)
+}
+
+export function onePerField(terms: readonly GivenTerm[]): GivenTerm[] {
+  return terms.filter(({ field }, at) => field === at)
+}
+
+export function termsBefore(terms: readonly GivenTerm[], field: number): string {
+  return terms.slice(0, field).reduce((begin, { term }) => begin + term, '')
 }
 
 function invalid(option: string, reason: string): RingspunError {

@@ -8,12 +8,18 @@
 import { limits } from '../../base/limits.js'
 import { timeLeft } from '../../base/retry.js'
 import type { Millis } from '../../base/units.js'
-import { type Bounds, boundsAfter, boundsThrough, type Page } from '../../core/indexing/pages.js'
+import {
+  type Bounds,
+  boundsAfter,
+  boundsThrough,
+  type Page,
+  type PageRequest,
+} from '../../core/indexing/pages.js'
 import { keyAt, siblingsEntry } from '../../core/indexing/terms.js'
-import { textsIn } from '../../core/protocol/key-list.js'
 import type { Range, RangeResponse } from '../../core/protocol/range.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { liveSiblings } from '../../core/versions/read.js'
+import type { RangePage } from '../../runtime/shared/shared-ranges.js'
 import { now, threadClock, wall } from '../../runtime/threads/clock.js'
 import type { ReadView } from '../../transactions/isolated-read.js'
 import type { Snapshot } from '../../transactions/snapshot.js'
@@ -26,6 +32,7 @@ import { completeCommitted } from '../transactions/reads.js'
 import type { Scanned } from './listing.js'
 import { cursorOf, type Indexed, type PageQuery, type Query } from './range-query.js'
 import { readKeys, readSnapshotKeys, type Visitor } from './read-keys.js'
+import { requestEntries } from './request-entries.js'
 import { listedEntry } from './results.js'
 
 export interface Ranged<T> extends Indexed {
@@ -33,7 +40,6 @@ export interface Ranged<T> extends Indexed {
   valuesOf(object: StoredObject, owned: boolean, hash: undefined, at: Millis): readonly T[]
 }
 
-type EntriesQuery = Query & Pick<Range, 'limit' | 'isReverse' | 'isSkipped'>
 type Proposal = Page & Pick<RangeResponse, 'isCertain'>
 
 export class RangeReader<T, K extends keyof KeyTypes> {
@@ -133,35 +139,44 @@ export class RangeReader<T, K extends keyof KeyTypes> {
   }
 
   private async fetch(
-    bounds: Bounds,
+    { from, to }: Bounds,
     limit: number,
     waits: RequestOptions,
     isSkipped = false,
   ): Promise<Proposal> {
-    const page = await fetchEntries(this.bucket, this.core, {
-      ...this.query,
-      ...bounds,
-      limit,
-      waits,
-      isSkipped,
-    })
+    const { bucket, core, query } = this
+    const { names, probes, isExplained, isReverse } = query
+    const wanted = { from, to, limit, isReverse }
+    const page = await fetchEntries(bucket, core, { names, waits, probes, isExplained }, wanted, isSkipped)
     this.areProbesEmpty ||= page.areProbesEmpty
     return page
   }
 }
 
 /** Fetches the next entries from r replicas. With a limit of 0, it counts them instead. */
-export async function fetchEntries(
-  { prefix, properties }: Scanned,
+export function fetchEntries(
+  bucket: Scanned,
   core: ClusterCore,
-  { names, from, to, limit, isReverse, waits, probes, isSkipped = false }: EntriesQuery,
-): Promise<Page & Required<Pick<RangeResponse, 'count' | 'isCertain' | 'areProbesEmpty'>>> {
+  { names: fields, waits, probes, isExplained }: Pick<Query, 'names' | 'waits' | 'probes' | 'isExplained'>,
+  { from, to, limit, isReverse }: PageRequest,
+  isSkipped = false,
+): Promise<RangePage> {
+  const { prefix, properties } = bucket
   const { n, r, conflicts } = properties
-  const wanted = { prefix, fields: names, from, to, limit, isReverse, ...(probes && { probes }) }
-  const message = { type: 'range', ...wanted, isSkipped, conflicts, n, r } as const
-  const response = await core.current.requests.send(message, timeoutOf(waits, core.current), waits.signal)
-  const { entries, isCut, count, isCertain = false, areProbesEmpty = false } = response as RangeResponse
-  return { entries: textsIn(entries), isCut, count, isCertain, areProbesEmpty }
+  const message: Range = {
+    type: 'range',
+    prefix,
+    fields,
+    from,
+    to,
+    limit,
+    isReverse,
+    isSkipped,
+    conflicts,
+    n,
+    r,
+  }
+  return requestEntries(bucket, core, probes ? { ...message, probes } : message, waits, isExplained)
 }
 
 interface Confirmed<T, K extends keyof KeyTypes> {

@@ -95,6 +95,12 @@ export class Meter {
       this.values[this.bucket(bucketOf(message.key)) + unmetField]!++
   }
 
+  /** Counts a page or a count of a range that was read from shared memory. */
+  countSharedRange(begunAt: Millis): void {
+    this.counters.countOperation(this.thread, 'scan', 'ok')
+    this.counters.countLatency(this.thread, latencyKindOf.scan, now() - begunAt, 1)
+  }
+
   countTransaction(field: TransactionField, by = 1): void {
     this.transactions ??= this.counters.group(this.thread, 'transaction', '')
     this.values[this.transactions + fieldsOf.transaction.indexOf(field)]! += by

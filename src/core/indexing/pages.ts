@@ -12,8 +12,18 @@ export interface Bounds {
   readonly to: string
 }
 
+export interface PageRequest extends Bounds {
+  readonly limit: number
+  readonly isReverse: boolean
+}
+
 /** Greater than every character of an entry. */
 export const end = '\u0100'
+
+/** Asks whether any entry has this prefix. */
+export function probeOf(prefix: string): PageRequest {
+  return { from: prefix, to: prefix + end, limit: 1, isReverse: false }
+}
 
 /** Returns the part of the bounds that follows this entry. */
 export function boundsAfter({ from, to }: Bounds, last: string, isReverse: boolean): Bounds {

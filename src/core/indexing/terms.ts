@@ -54,6 +54,11 @@ export function fieldOf(name: string): Field {
   return nested.length === 1 ? [nested] : [nested, [Buffer.from(name)]]
 }
 
+/** Identifies an order within its bucket. */
+export function nameOf(fields: readonly string[]): string {
+  return fields.length === 0 ? '[]' : JSON.stringify(fields)
+}
+
 /** Returns a key's entry for key order as a flat copy, because a substring would retain the whole string. */
 export function keyEntry(key: string, start = 0): string {
   used = 0

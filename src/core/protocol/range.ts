@@ -36,6 +36,11 @@ export interface Range extends EntriesQuery {
   readonly r: number
   /** Set if the client wants to skip or list the entries without reading their keys. See `isCertain`. */
   readonly isSkipped?: boolean
+  /**
+   * Set if every node is to be asked, because some node would otherwise not build or keep the list. Later
+   * ranges read shared memory, and so ask no node.
+   */
+  readonly isForAll?: boolean
 }
 
 /** What a node does if a listing asks for a key list that does not exist. The listing never waits. */

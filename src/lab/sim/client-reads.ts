@@ -5,6 +5,7 @@ import type { Millis, NodeId } from '../../base/units.js'
 import { supervisorThread } from '../../core/protocol/address.js'
 import { createFront, FrontMemory } from '../../runtime/front/memory.js'
 import type { DeciderTable } from '../../runtime/shared/decider-table.js'
+import type { Generations } from '../../runtime/shared/generations.js'
 import type { ServingTable } from '../../runtime/shared/serving-table.js'
 import { SharedReads } from '../../runtime/shared/shared-reads.js'
 import { statusTableOf } from './incarnations.js'
@@ -17,6 +18,7 @@ interface SharedWorld {
   readonly front: FrontMemory | undefined
   readonly serving: ServingTable
   readonly deciders: DeciderTable
+  readonly generations: Generations
   now(): Millis
 }
 
@@ -38,6 +40,8 @@ export function sharedReadsOf(
     status: statusTableOf(nodes),
     front: front && { memory: front, thread: supervisorThread, wake },
     memoryOf: (node) => nodes.get(node)?.memory,
+    listsOf: (node) => nodes.get(node)?.listMemory,
+    generations: world.generations,
     now: () => world.now(),
     isCut: (node) => network.isCut(supervisorThread, node) || network.isCut(node, supervisorThread),
   })

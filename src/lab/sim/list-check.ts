@@ -3,13 +3,20 @@
 // objects.
 
 import { countEntry, emptyCounts } from '../../core/indexing/counts.js'
+import type { IndexEntry, Piece } from '../../core/indexing/list-piece.js'
 import { end } from '../../core/indexing/pages.js'
-import type { IndexEntry, Piece } from '../../core/indexing/sorted-list.js'
+import { nameOf } from '../../core/indexing/terms.js'
 import { hashOf, type Ring } from '../../core/ring/ring.js'
 import { endOf } from '../../core/versions/lifetime.js'
 import { hasValidChecksum } from '../../core/versions/object-codec.js'
-import { Index, locate } from '../../runtime/indexes/sorted-index.js'
-import { decodeHeader, entryBounds, entryOfRow, listsAfter } from '../../storage/list-rows.js'
+import { type Index, IndexOrder, locate } from '../../runtime/indexes/sorted-index.js'
+import {
+  decodeHeader,
+  entryBounds,
+  entryOfRow,
+  type ListHeader,
+  listsAfter,
+} from '../../storage/list-rows.js'
 import type { MemoryStore } from '../../storage/memory-store.js'
 import { keyOfRow, partitionBounds } from '../../storage/row-keys.js'
 import type { SimNode } from './node.js'
@@ -33,14 +40,14 @@ function wrongOnDisk(disk: MemoryStore, ring: Ring): string | undefined {
     const { after, before } = listsAfter(id)
     const [header] = disk.rowsWithin(after, before)
     if (header === undefined) return undefined
-    const list = new Index(decodeHeader(header), true)
+    const list = decodeHeader(header)
     id = list.id
     if (list.built < ring.partitions) continue
     const rows = disk.rowsWithin(partitionBounds(0).after, partitionBounds(0xffff).before)
     const objects = rows.map(({ row, value }) => ({ key: keyOfRow(row), object: value }))
-    const expected = entriesOf(list, objects, ring)
+    const expected = entriesOf(new IndexOrder(list.prefix, list.fields), objects, ring)
     const wrong = expected && difference(storedEntries(list, disk), expected)
-    if (wrong !== undefined) return `rows of ${list.name}: ${wrong}`
+    if (wrong !== undefined) return `rows of ${nameOf(list.fields)}: ${wrong}`
   }
 }
 
@@ -51,7 +58,7 @@ function wrongInMemory(list: Index, disk: MemoryStore, ring: Ring, held: Objects
   const { sorted } = list
   for (const [at, piece] of sorted.pieces.entries()) {
     const isWithin = ({ entry }: IndexEntry) => entry >= piece.from && entry < sorted.endOf(at)
-    const found = piece.entries.map((entry, place) => ({ entry, ends: piece.ends[place] as number }))
+    const found = piece.entries()
     const own = expected.filter(isWithin)
     const wrong =
       difference(piece.isLoaded ? found : [...stored.filter(isWithin), ...found], own) ??
@@ -72,7 +79,7 @@ function wrongSummary({ sorted: { slots } }: Index, { counts, lastEnd }: Piece, 
 }
 
 /** Returns undefined if an object of the bucket is corrupt, so that its entry is unknown. */
-function entriesOf(list: Index, objects: Objects, ring: Ring): IndexEntry[] | undefined {
+function entriesOf(list: IndexOrder, objects: Objects, ring: Ring): IndexEntry[] | undefined {
   const entries: IndexEntry[] = []
   for (const { key, object } of objects) {
     if (!key.startsWith(list.prefix)) continue
@@ -84,7 +91,7 @@ function entriesOf(list: Index, objects: Objects, ring: Ring): IndexEntry[] | un
   return entries
 }
 
-function storedEntries({ id }: Index, disk: MemoryStore): IndexEntry[] {
+function storedEntries({ id }: ListHeader, disk: MemoryStore): IndexEntry[] {
   const { after, before } = entryBounds(id, { from: '', to: end })
   return disk.rowsWithin(after, before).map(entryOfRow)
 }

@@ -7,6 +7,7 @@ import type { Deciders } from '../../actors/deciders.js'
 import { isBytes } from '../../base/bytes.js'
 import { type Random, seededRandom } from '../../base/random.js'
 import type { Incarnation, Millis, NodeId } from '../../base/units.js'
+import { createListMemory } from '../../core/indexing/list-view.js'
 import { decodeHistory, emptyHistory, type History } from '../../core/membership/history.js'
 import { singleAddress, supervisorThread } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
@@ -155,6 +156,7 @@ export class SimNode {
   staysFull = false
   /** The object buffer, which outlives the thread. */
   memory: SharedArrayBuffer | undefined
+  listMemory: SharedArrayBuffer | undefined
   private highWater: number | undefined
   /** The high-water mark that survives a power failure. */
   private highWaterOnDisk: number | undefined
@@ -214,11 +216,13 @@ export class SimNode {
       const repair = repairs.copyFor(node)
       const isLeft = this.memory !== undefined
       this.memory ??= createObjectBuffer(world.memoryBytes)
+      this.listMemory ??= createListMemory(world.memoryBytes)
       const memory = new ObjectBuffer(this.memory, { wall: () => world.wall(), endOf })
       const sources = {
         store: this.store,
         isMemoryAlone: false,
         memory,
+        listMemory: this.listMemory,
         adopted: isLeft ? adoptMemory(memory) : undefined,
         ring: world.ring,
         replicaCount: world.replicasMax(),

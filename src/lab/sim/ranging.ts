@@ -1,12 +1,15 @@
 // A workload of range queries (core/protocol/range.ts). Each value has a place, a number by which it can be
 // sorted. Values are written, deleted and left to expire while clients query all keys, ordered by key or by
-// place. A range query must return each key at the place of a write that a get could return.
+// place. A range query must return each key at the place of a write that a get could return. Each query
+// runs twice: on shared memory if possible, and with messages.
 
 import { type Random, randomBelow } from '../../base/random.js'
 import type { Key, Millis } from '../../base/units.js'
+import { boundsAfter, end, type Page } from '../../core/indexing/pages.js'
 import { keyAt, termsOf } from '../../core/indexing/terms.js'
 import { textsIn } from '../../core/protocol/key-list.js'
 import type { Range } from '../../core/protocol/range.js'
+import { unkept } from '../../runtime/shared/shared-ranges.js'
 import type { Checks } from './checks.js'
 import { internalKey, keyOf } from './client.js'
 import { placeField, type SimWritten } from './oracle.js'
@@ -16,7 +19,6 @@ import { nothingSeen, type Sessions } from './sessions.js'
 /** The prefix of this workload's keys. */
 const name = 'l.range'
 const placesMax = 100
-const end = '\u0100'
 
 export class Ranging {
   /** The place of each write, by its id. */
@@ -60,27 +62,56 @@ export class Ranging {
       n: world.replicaCount,
       r: operation.r,
     }
-    this.page(operation, message, { due, begunAt: world.now(), proposed: new Map(), pages: 1 })
+    const begin = () => ({ due, begunAt: world.now(), proposed: new Map(), pages: 0 })
+    const isForAll = this.readSharedMemory(message, begin()) === unkept
+    this.send(operation, { ...message, isForAll }, begin())
   }
 
-  private page(operation: SimOperation, message: Range, query: RangeQuery): void {
+  /** Reads the nodes' lists, as clients do before they send a request. Returns the last result. */
+  private readSharedMemory(first: Range, query: RangeQuery): unknown {
+    const { world, outcomes } = this.sessions
+    // With w = n, the read uses no more than r replicas, which could hide a stale one.
+    const read = (message: Range) => world.shared.ranges.read(message, world.replicaCount, world.wall())
+    for (let message: Range | undefined = first; message !== undefined; ) {
+      const page = read(message)
+      if (typeof page !== 'object') return page
+      outcomes.glances++
+      message = this.notePage(message, page, query)
+    }
+    const counted = read({ ...first, limit: 0 })
+    const listed = [...query.proposed.values()].flat().length
+    if (typeof counted === 'object' && counted.count !== listed)
+      this.checks.fail('a range is wrong', `it has ${listed} entries, but its count is ${counted.count}`)
+    return counted
+  }
+
+  private send(operation: SimOperation, message: Range, query: RangeQuery): void {
     const { sessions } = this
     const request = sessions.world.client.send(message, operation.timeoutMs, operation.via)
     sessions.trackRead(request, (response) => {
       if (response.type !== 'range-answered') return
-      const { fields, isReverse } = message
-      const entries = textsIn(response.entries)
-      this.checkOrder(message, entries)
-      for (const entry of entries) {
-        const key = keyOf((message.prefix + entry.slice(keyAt(entry, fields.length))) as Key)
-        query.proposed.set(key, [...(query.proposed.get(key) ?? []), entry])
-      }
-      const last = entries.at(-1)
-      if (response.isCut && last !== undefined) {
-        const bounds = isReverse ? { to: last } : { from: `${last}\0` }
-        this.page(operation, { ...message, ...bounds }, { ...query, pages: query.pages + 1 })
-      } else this.compare(message, query)
+      const next = this.notePage(
+        message,
+        { entries: textsIn(response.entries), isCut: response.isCut },
+        query,
+      )
+      if (next !== undefined) this.send(operation, next, query)
     })
+  }
+
+  /** Returns the request for the next page, or checks the whole range after the last one. */
+  private notePage(message: Range, { entries, isCut }: Page, query: RangeQuery): Range | undefined {
+    const { fields, isReverse } = message
+    query.pages++
+    this.checkOrder(message, entries)
+    for (const entry of entries) {
+      const key = keyOf((message.prefix + entry.slice(keyAt(entry, fields.length))) as Key)
+      query.proposed.set(key, [...(query.proposed.get(key) ?? []), entry])
+    }
+    const last = entries.at(-1)
+    if (isCut && last !== undefined) return { ...message, ...boundsAfter(message, last, isReverse) }
+    this.compare(message, query)
+    return undefined
   }
 
   private checkOrder({ from, to, isReverse }: Range, entries: readonly string[]): void {
@@ -130,5 +161,5 @@ interface RangeQuery {
   readonly due: ReadonlyMap<string, readonly SimWritten[]>
   readonly begunAt: Millis
   readonly proposed: Map<string, readonly string[]>
-  readonly pages: number
+  pages: number
 }

@@ -23,7 +23,7 @@ import { hasValidChecksum } from '../../core/versions/object-codec.js'
 import { type Bounds, hintBounds, hintKeyOfRow, objectRow } from '../../storage/row-keys.js'
 import type { RowKey } from '../../storage/store.js'
 import type { Journal } from '../commit/journal.js'
-import { Index, locate } from '../indexes/sorted-index.js'
+import { IndexOrder, locate } from '../indexes/sorted-index.js'
 import type { NodeStorage, StoragePorts } from '../ports.js'
 import type { VolatileKeys } from './volatile-keys.js'
 
@@ -83,7 +83,7 @@ export class HintPages {
   /** Hints are in no sorted list, so this reads all hints for the owner. */
   fetchEntries(wanted: FetchHintEntries, respond: (message: EntriesFetched | EntriesFailed) => void): void {
     const { owner, prefix, fields, from, to, limit, isReverse } = wanted
-    const list = new Index({ id: 0, prefix, fields, built: 0 }, false)
+    const list = new IndexOrder(prefix, fields)
     const begunAt = this.ports.now()
     const step = (bounds: Bounds, found: Page): void =>
       this.read(owner, bounds, begunAt, (page) => {

@@ -32,6 +32,8 @@ export class DerivedData {
     const { trees, derived, shadowed, usage } = this.storage
     const stored = trees.update(hash, before, after, now)
     this.keyStats.update(partition, key, hash, before, after, stored, trees.signatureAfter)
+    // A reader of the lists that finds the new entry must also know to doubt it.
+    if (after !== undefined) shadowed.note(key, after)
     this.indexes.update(key, hash, before, after)
     this.siblingExpiries.note(key, after)
     derived.caches.objectChanged(partition, key, hash, before, after)
@@ -40,9 +42,7 @@ export class DerivedData {
       derived.replacing(key, hash, before)
       derived.shrunk.noteChange(key, hash, before, after)
     }
-    if (after === undefined) return stored
-    shadowed.note(key, after)
-    derived.written(partition, after)
+    if (after !== undefined) derived.written(partition, after)
     return stored
   }
 

@@ -183,6 +183,7 @@ export class IndexBuilder implements JournalFollower {
       index.built = this.storage.trees.partitions
       this.parts.indexes.building.delete(index)
       this.parts.indexes.save(index)
+      this.parts.indexes.publish(index)
     }
     this.pass = undefined
   }

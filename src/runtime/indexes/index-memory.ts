@@ -1,5 +1,5 @@
-// Limits the heap that the indexes of a node take. Entries that have rows are only a cache: when they exceed
-// their share, a sweep unloads the pieces that no read has used since the previous sweep (the CLOCK
+// Limits the memory that the indexes of a node take. Entries that have rows are only a cache: when they
+// exceed their share, a sweep unloads the pieces that no read has used since the previous sweep (the CLOCK
 // algorithm). Entries without rows cannot be unloaded. Many of them cause a flush, and if they still exceed
 // their limit, the largest index is dropped.
 //

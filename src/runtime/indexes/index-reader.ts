@@ -6,7 +6,7 @@
 import { limits } from '../../base/limits.js'
 import type { Millis, Partition } from '../../base/units.js'
 import type { Slots } from '../../core/indexing/counts.js'
-import { type Bounds, end } from '../../core/indexing/pages.js'
+import { type Bounds, probeOf } from '../../core/indexing/pages.js'
 import type { Gap } from '../../core/indexing/sorted-list.js'
 import { listOf } from '../../core/protocol/key-list.js'
 import type { EntriesFailed, EntriesFetched, EntriesQuery, FetchEntries } from '../../core/protocol/range.js'
@@ -95,8 +95,7 @@ export class IndexReader {
   /** Loads no rows. If a probe reaches a gap, the client sends a request for it, which does. */
   private areProbesEmpty({ sorted }: Index, { probes }: EntriesQuery): boolean {
     const isEmpty = (from: string) => {
-      const probe = { from, to: from + end, limit: 1, isReverse: false }
-      const page = sorted.page(probe, limits.walkBytesMax, this.ports.wall())
+      const page = sorted.page(probeOf(from), this.ports.wall())
       return !('gap' in page) && page.entries.length === 0
     }
     return probes?.every(isEmpty) ?? false
@@ -126,7 +125,7 @@ export class IndexReader {
   }
 
   private page({ sorted }: Index, wanted: EntriesQuery): Found | Gap {
-    const page = sorted.page(wanted, limits.walkBytesMax, this.ports.wall())
+    const page = sorted.page(wanted, this.ports.wall())
     return 'gap' in page ? page : { entries: listOf(page.entries), isCut: page.isCut, tally: [] }
   }
 

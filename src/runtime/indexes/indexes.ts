@@ -10,7 +10,9 @@ import { latin1Slice, viewOf } from '../../base/bytes.js'
 import { bucketPrefix } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
 import type { Key, Millis } from '../../base/units.js'
+import { listFlag } from '../../core/indexing/list-view.js'
 import { end } from '../../core/indexing/pages.js'
+import { nameOf } from '../../core/indexing/terms.js'
 import type { DeclaredIndexes, IfMissing } from '../../core/protocol/range.js'
 import type { Located } from '../../core/versions/encoded-object.js'
 import { hasValidChecksum } from '../../core/versions/object-codec.js'
@@ -21,12 +23,15 @@ import type { Journal } from '../commit/journal.js'
 import type { KeyStats } from '../key-stats/key-stats.js'
 import type { NodeStorage, StoragePorts } from '../ports.js'
 import { ClearedKeys } from '../shared/generations.js'
-import { Index, locate, nameOf } from './sorted-index.js'
+import { Index, locate } from './sorted-index.js'
 
 const never = Number.POSITIVE_INFINITY
 /** An undeclared index or an automatic key list is dropped when it was not used for this long. */
 const undeclaredMs: Millis = 600_000
-/** The last use of such an index is stored with this precision, so that few ranges cause a write. */
+/**
+ * The last use of such an index is known with this precision, so that few ranges cause a write. For this long
+ * after a request, other threads read its list without one.
+ */
 const usePrecisionMs: Millis = 10_000
 /** An index that did not fit into memory is not built again for this long. */
 const tooLargeMs: Millis = 60_000
@@ -75,6 +80,9 @@ export class Indexes {
   ) {
     this.cleared = new ClearedKeys(ports.generations)
     for (const index of storage.indexes ?? none) this.add(index)
+    storage.shadowed.listeners.push(() => {
+      for (const index of this.all) this.publish(index)
+    })
   }
 
   get all(): Index[] {
@@ -85,7 +93,7 @@ export class Indexes {
     return this.all.filter(({ isAutomatic }) => isAutomatic)
   }
 
-  /** The heap that all automatic key lists may take together. */
+  /** The memory that all automatic key lists may take together. */
   get automaticBytesMax(): number {
     return Math.min(limits.automaticListBytesMax, (this.ports.heapBytesMax ?? never) * automaticHeapShare)
   }
@@ -124,33 +132,44 @@ export class Indexes {
   /** Returns the index, and creates it if necessary. Returns undefined if it does not fit into memory. */
   open(prefix: string, fields: readonly string[]): Index | undefined {
     const name = nameOf(fields)
-    const known = this.byPrefix.get(prefix)?.find((index) => index.name === name)
+    const known = this.find(prefix, name)
     if (known?.isAutomatic) {
       // A range cannot scan, so the list must stay from now on.
       known.unusedSince = undefined
       this.save(known)
+      this.publish(known)
     }
     if (known !== undefined) return known
     if (this.isRefused(prefix + name)) return undefined
     const isStored = this.storage.indexes !== undefined && this.journal.failed === undefined
     const isEmpty = this.keyStats.isEmpty(prefix)
     const built = isEmpty ? this.storage.trees.partitions : 0
-    const index = new Index({ id: this.lastId + 1, prefix, fields, built }, isStored)
+    const index = new Index({ id: this.lastId + 1, prefix, fields, built }, isStored, this.storage.lists)
     index.isReady = isEmpty
     if (isEmpty) index.sorted.fill({ from: '', to: end }, [])
     this.add(index)
     this.save(index)
-    return index
+    return this.find(prefix, name)
+  }
+
+  private find(prefix: string, name: string): Index | undefined {
+    const index = this.byPrefix.get(prefix)?.find((each) => each.name === name)
+    if (index?.sorted.isDropped !== true) return index
+    // The memory of the lists has run out.
+    this.refuse(index)
+    return undefined
   }
 
   /** Returns the key list for a listing. A missing list is created only on request, and within limits. */
   openForListing(prefix: string, ifMissing: IfMissing): Index | undefined {
-    const known = this.byPrefix.get(prefix)?.find(({ fields }) => fields.length === 0)
+    const known = this.find(prefix, nameOf([]))
     if (known !== undefined || ifMissing === 'decline') return known
     if (this.journal.isEnding || this.isRefused(prefix + automaticName)) return undefined
     if (this.automatic.length >= limits.automaticListsMax) return undefined
     const index = this.open(prefix, [])
-    if (index !== undefined) index.unusedSince = this.ports.wall() + this.clockOffset
+    if (index === undefined) return undefined
+    index.unusedSince = this.ports.wall() + this.clockOffset
+    this.publish(index)
     return index
   }
 
@@ -165,6 +184,18 @@ export class Indexes {
     this.setIndexes(index.prefix, [...(this.byPrefix.get(index.prefix) ?? none), index])
     if (!index.isReady) this.building.add(index)
     this.reviewAt = 0
+    this.publish(index)
+  }
+
+  /** Shows the state of an index to other threads. Call it whenever that state may have changed. */
+  publish(index: Index): void {
+    const { isReady, isAutomatic, prefix, fields, unusedSince, usedAt } = index
+    const flags =
+      (isReady ? listFlag.isReady : 0) |
+      (isAutomatic ? listFlag.isAutomatic : 0) |
+      (this.storage.shadowed.has(prefix) ? listFlag.hasShadowed : 0)
+    const mayLapse = unusedSince !== undefined || (this.declared === undefined && fields.length > 0)
+    index.sorted.publish(flags, mayLapse ? usedAt + usePrecisionMs : never)
   }
 
   private setIndexes(prefix: string, indexes: readonly Index[]): void {
@@ -181,6 +212,7 @@ export class Indexes {
   }
 
   private drop(index: Index): void {
+    index.sorted.drop()
     this.setIndexes(
       index.prefix,
       (this.byPrefix.get(index.prefix) ?? none).filter((each) => each !== index),
@@ -223,6 +255,7 @@ export class Indexes {
       const dropAt = this.dropTime(index, declared.has(index), now)
       if (dropAt <= now) this.drop(index)
       else this.reviewAt = Math.min(this.reviewAt, dropAt)
+      this.publish(index)
     }
   }
 
@@ -243,6 +276,7 @@ export class Indexes {
   /** Records that a range or a listing has asked for the index. */
   noteUse(index: Index, now: Millis): void {
     index.usedAt = now
+    this.publish(index)
     if (index.unusedSince === undefined) return
     const wall = this.ports.wall() + this.clockOffset
     if (wall < index.unusedSince + usePrecisionMs) return

@@ -11,9 +11,10 @@
 
 import { assert } from '../../base/assert.js'
 import type { Key, Millis } from '../../base/units.js'
+import type { ListMemory } from '../../core/indexing/list-memory.js'
 import type { Bounds } from '../../core/indexing/pages.js'
 import { entryBytes, SortedList } from '../../core/indexing/sorted-list.js'
-import { type Field, fieldOf, keyAt, keyEntry, objectEntry } from '../../core/indexing/terms.js'
+import { type Field, fieldOf, keyAt, keyEntry, nameOf, objectEntry } from '../../core/indexing/terms.js'
 import { type Located, modeAt } from '../../core/versions/encoded-object.js'
 import { endOf } from '../../core/versions/lifetime.js'
 import { entryDeletion, entryOfRow, entryWrite, type ListHeader, listRow } from '../../storage/list-rows.js'
@@ -35,10 +36,32 @@ interface Change {
   phase: 'dirty' | 'written' | 'committed'
 }
 
-export class Index implements ListHeader {
+/** Translates between the objects of a bucket and their entries in one order. */
+export class IndexOrder {
+  private readonly paths: readonly Field[]
+
+  constructor(
+    readonly prefix: string,
+    readonly fields: readonly string[],
+  ) {
+    this.paths = fields.map(fieldOf)
+  }
+
+  keyOf(entry: string): Key {
+    return (this.prefix + entry.slice(keyAt(entry, this.fields.length))) as Key
+  }
+
+  /** Returns undefined for an object that is not in the index. Expired objects stay in it until reaped. */
+  entryOf(key: Key, object: Located | undefined): string | undefined {
+    if (object === undefined || endsOf(object) === gone) return undefined
+    const { paths, prefix } = this
+    if (paths.length === 0) return keyEntry(key, prefix.length)
+    return objectEntry(object.bytes, object.start, object.end, paths, key, prefix.length)
+  }
+}
+
+export class Index extends IndexOrder implements ListHeader {
   readonly id: number
-  readonly prefix: string
-  readonly fields: readonly string[]
   /** Identifies the index within its bucket. */
   readonly name: string
   readonly sorted: SortedList
@@ -47,7 +70,6 @@ export class Index implements ListHeader {
   isReady = false
   /** When a range last asked for the index, or a listing for an automatic one. */
   usedAt: Millis = Number.NEGATIVE_INFINITY
-  private readonly paths: readonly Field[]
   private readonly firstRow: RowKey
   private readonly changes = new Map<Key, Change>()
   private written: Change[] = []
@@ -61,15 +83,14 @@ export class Index implements ListHeader {
     { id, prefix, fields, built, unusedSince }: ListHeader,
     /** False if the index exists only in memory, because the node has no disk or cannot write to it. */
     readonly isStored: boolean,
+    memory: ListMemory,
   ) {
+    super(prefix, fields)
     this.id = id
-    this.prefix = prefix
-    this.fields = fields
     this.built = built
     this.unusedSince = unusedSince
     this.name = nameOf(fields)
-    this.sorted = new SortedList(!isStored)
-    this.paths = fields.map(fieldOf)
+    this.sorted = new SortedList(memory, prefix + this.name, !isStored)
     this.firstRow = listRow(id)
   }
 
@@ -78,7 +99,7 @@ export class Index implements ListHeader {
     return this.fields.length === 0 && this.unusedSince !== undefined
   }
 
-  /** Estimated heap bytes that cannot be freed, because the entries have no rows. */
+  /** Estimated bytes that cannot be freed, because the entries have no rows. */
   get pinnedBytes(): number {
     return this.isStored ? this.changeEntryBytes + this.changeKeyBytes : this.sorted.bytes
   }
@@ -89,25 +110,13 @@ export class Index implements ListHeader {
     return size === 0 ? 0 : (this.pinnedBytes * (size - this.volatileChanges)) / size
   }
 
-  /** Estimated heap bytes that only cache rows. */
+  /** Estimated bytes that only cache rows. */
   get cachedBytes(): number {
     return this.isStored ? this.sorted.bytes - this.changeEntryBytes : 0
   }
 
-  keyOf(entry: string): Key {
-    return (this.prefix + entry.slice(keyAt(entry, this.fields.length))) as Key
-  }
-
   hasChange(key: Key): boolean {
     return this.changes.has(key)
-  }
-
-  /** Returns undefined for an object that is not in the index. Expired objects stay in it until reaped. */
-  entryOf(key: Key, object: Located | undefined): string | undefined {
-    if (object === undefined || endsOf(object) === gone) return undefined
-    const { paths, prefix } = this
-    if (paths.length === 0) return keyEntry(key, prefix.length)
-    return objectEntry(object.bytes, object.start, object.end, paths, key, prefix.length)
   }
 
   // -- changes of objects ---------------------------------------------------------------------------------
@@ -142,8 +151,8 @@ export class Index implements ListHeader {
       change.phase = 'dirty'
     }
     if (isSame && isInMemory) return
-    if (old !== undefined) this.sorted.remove(old, oldEnds)
-    if (entry !== undefined) this.sorted.add(entry, ends)
+    const removed = old === undefined ? undefined : { entry: old, ends: oldEnds }
+    this.sorted.move(removed, entry === undefined ? undefined : { entry, ends })
   }
 
   /** Handles a volatile object's eviction. Returns false if an older row of the key is left in the store. */
@@ -232,10 +241,6 @@ export class Index implements ListHeader {
     this.isLoading = false
     this.forgetCommitted()
   }
-}
-
-export function nameOf(fields: readonly string[]): string {
-  return JSON.stringify(fields)
 }
 
 export function locate(bytes: Uint8Array): Located {

@@ -34,7 +34,7 @@ export class PublishedStats implements StatsObserver {
     private readonly shadowed: ShadowedValues,
   ) {
     keyStats.observer = this
-    shadowed.onAdd = () => this.withdraw()
+    shadowed.listeners.push(() => this.withdraw())
     // The previous incarnation's slots outlive it.
     this.withdraw()
   }

@@ -21,7 +21,7 @@ export class ShadowedValues {
   private readonly prefixes = new Set<string>()
   private isSaved = true
   /** Called when a further bucket is recorded. */
-  onAdd: (() => void) | undefined
+  readonly listeners: (() => void)[] = []
 
   /** Restores the buckets from the store. An unreadable row counts as missing. */
   read(store: Store, done: () => void): void {
@@ -48,7 +48,7 @@ export class ShadowedValues {
     if (isHintKey(key) || this.prefixes.has(prefix)) return
     this.prefixes.add(prefix)
     this.isSaved = false
-    this.onAdd?.()
+    for (const listener of this.listeners) listener()
   }
 
   has(prefix: string): boolean {

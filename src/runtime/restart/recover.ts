@@ -9,6 +9,7 @@ import { assert } from '../../base/assert.js'
 import { copyBytes, isBytes } from '../../base/bytes.js'
 import { limits } from '../../base/limits.js'
 import type { Incarnation, Key, Millis, Partition } from '../../base/units.js'
+import { ListMemory } from '../../core/indexing/list-memory.js'
 import { hashOf, partitionOf } from '../../core/ring/ring.js'
 import { latestTimestamp as latestStampOf, modeOf } from '../../core/versions/encoded-object.js'
 import type { Timestamp } from '../../core/versions/object.js'
@@ -30,8 +31,10 @@ import { DerivedRestore } from './restore-derived.js'
 import { type IndexSources, restoreIndexes } from './restore-indexes.js'
 import { restoreTrees, type TreeSources } from './restore-trees.js'
 
-export interface RecoverySources extends IndexSources {
+export interface RecoverySources extends Omit<IndexSources, 'lists'> {
   readonly memory: ObjectBuffer
+  /** The memory for the sorted lists, whose contents are discarded. */
+  readonly listMemory: SharedArrayBuffer
   /** The result of `adoptMemory` on an earlier incarnation's memory. */
   readonly adopted: Adopted | undefined
   /** The largest n of any bucket. */
@@ -86,16 +89,19 @@ export function recover(sources: RecoverySources, done: Recovery): void {
 }
 
 function withIndexes(sources: RecoverySources, done: Recovery): void {
-  restoreIndexes(sources, lossesOf(sources).amnesia, (error, indexes) => {
+  const lists = new ListMemory(sources.listMemory)
+  restoreIndexes({ ...sources, lists }, lossesOf(sources).amnesia, (error, indexes) => {
     if (error !== undefined) done({ failed: 'to write', error, corruption: sources.corruption })
     else
       startIncarnation(sources, (outcome) =>
-        done('incarnationInfo' in outcome ? { ...outcome, indexes } : outcome),
+        done('incarnationInfo' in outcome ? { ...outcome, lists, indexes } : outcome),
       )
   })
 }
 
-function startIncarnation(sources: RecoverySources, done: Recovery): void {
+type Started = Omit<Recovered, 'lists'>
+
+function startIncarnation(sources: RecoverySources, done: (outcome: Started | NotRecovered) => void): void {
   const { store, memory, ring, adopted, corruption, full } = sources
   const verdict = lossesOf(sources)
   const meta = nextMeta(sources, verdict)
@@ -240,7 +246,7 @@ function recoveredOf(
   { incarnation, stampFloor, sequence, purgedUntil = 0 }: Meta,
   summaries: Summaries,
   keyStats: StoredKeyStats | undefined,
-): Recovered {
+): Started {
   const { replicaCount } = sources
   const { lacksSince } = verdict
   const catchUp = lacksSince === undefined ? undefined : { since: lacksSince, replicaCount }

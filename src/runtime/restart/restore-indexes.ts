@@ -8,6 +8,7 @@
 
 import { onlyMalformed } from '../../base/bytes.js'
 import type { Incarnation, Key } from '../../base/units.js'
+import type { ListMemory } from '../../core/indexing/list-memory.js'
 import { partitionOf, type Ring } from '../../core/ring/ring.js'
 import { hasValidChecksum } from '../../core/versions/object-codec.js'
 import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
@@ -36,6 +37,7 @@ import { unflushedPage } from './restore-trees.js'
 export interface IndexSources {
   readonly store: Store
   readonly memory: Pick<ObjectBuffer, 'eachEntry'>
+  readonly lists: ListMemory
   readonly ring: Ring
   /** The meta row that the previous incarnation left. */
   readonly meta: Meta | undefined
@@ -118,7 +120,7 @@ function readHeaders(sources: IndexSources, lists: StoredLists, done: ListsFound
     const lastId = listIdOfRow(row.row)
     try {
       if (isHeaderRow(row.row)) {
-        const index = new Index(decodeHeader(row), true)
+        const index = new Index(decodeHeader(row), true, sources.lists)
         index.isReady = index.built === sources.ring.partitions
         lists.indexes.push(index)
       } else lists.dropped.push(lastId)
@@ -134,12 +136,14 @@ function readHeaders(sources: IndexSources, lists: StoredLists, done: ListsFound
  * Drops the key lists of an earlier release. Each list that a range has used gets an unbuilt successor, which
  * the node builds in the background. One commit exchanges the headers, so a crash forgets no list.
  */
-function replaceKeyLists({ store, full }: IndexSources, lists: StoredLists, done: ListsFound): void {
+function replaceKeyLists(sources: IndexSources, lists: StoredLists, done: ListsFound): void {
+  const { store, full } = sources
   const outdated = lists.indexes.filter(dependsOnRevision)
   // On a full disk, the old headers stay, and a later start replaces them.
   const used = full === undefined ? outdated.filter(({ isAutomatic }) => !isAutomatic) : []
   const successors = used.map(
-    ({ prefix, fields }, at) => new Index({ id: lists.lastId + 1 + at, prefix, fields, built: 0 }, true),
+    ({ prefix, fields }, at) =>
+      new Index({ id: lists.lastId + 1 + at, prefix, fields, built: 0 }, true, sources.lists),
   )
   const replaced = {
     indexes: [...lists.indexes.filter((index) => !dependsOnRevision(index)), ...successors],
@@ -172,15 +176,18 @@ function restoreChanges({ store, memory, ring }: IndexSources, all: readonly Ind
   const byPrefix = new Map<string, Index[]>()
   for (const index of all) byPrefix.set(index.prefix, [...(byPrefix.get(index.prefix) ?? []), index])
   const indexesOf = (key: Key) => byPrefix.get(key.slice(0, key.indexOf('\0') + 1)) ?? []
+  const distrust = () => {
+    for (const { sorted } of all) sorted.drop()
+    done(undefined)
+  }
   const readPage = (from: number): void => {
     const { page, cursor } = unflushedPage(memory, from, (key) => indexesOf(key).length > 0)
     const names = page.map(({ key, hash }) => objectRow(partitionOf(ring, hash), key))
     store.read(names, (error, rows) => {
-      if (error !== undefined) return done(undefined)
+      if (error !== undefined) return distrust()
       for (const [at, { key, hash, value }] of page.entries()) {
         const row = rows[at]
-        if (row instanceof Error || (row !== undefined && !hasValidChecksum(row, hash)))
-          return done(undefined)
+        if (row instanceof Error || (row !== undefined && !hasValidChecksum(row, hash))) return distrust()
         for (const index of indexesOf(key)) index.change(key, row && locate(row), locate(value))
       }
       if (cursor === 0) done(all)

@@ -345,10 +345,9 @@ export class NodeData {
           setOwner(this.objects, { node: task.node, incarnation })
         }
         const isMemoryAlone = task.dir === undefined
-        recover(
-          { store, isMemoryAlone, memory, ring, repair, purgedUntil, ...found, ...incarnationInfo, begun },
-          resolve,
-        )
+        const listMemory = task.shared.lists[task.node] as SharedArrayBuffer
+        const parts = { store, isMemoryAlone, memory, listMemory, ring, repair, purgedUntil, begun }
+        recover({ ...parts, ...found, ...incarnationInfo }, resolve)
       })
       if ('incarnationInfo' in outcome) return this.begin(store, outcome, repair?.discardedCopies ?? 0)
       this.corruption = outcome.corruption

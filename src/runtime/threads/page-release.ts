@@ -1,5 +1,5 @@
 // Returns a node's unused memory to the operating system while the node has few writes: the free segments of
-// its object buffer, and the pages that RocksDB and V8 have freed with `free`.
+// its object buffer, the free blocks of its lists, and the pages that RocksDB and V8 have freed with `free`.
 //
 // Invariant: segments are discarded in the node's own thread and between turns, so no put can open one in
 // the meantime. A reader that still copies from a free segment sees its new reuse count, and retries.
@@ -7,8 +7,8 @@
 import { randomFraction } from '../../base/system/entropy.js'
 import { discardPages, trimMalloc } from '../../base/system/free-pages.js'
 import type { Millis } from '../../base/units.js'
-import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import { guarded } from '../../storage/native-guard.js'
+import type { NodeStorage } from '../ports.js'
 import { now } from './clock.js'
 
 /** The most bytes that one call discards, which bounds the node's pause. */
@@ -27,7 +27,7 @@ export class PageRelease {
 
   /** `mayTrim` is false in the application's own thread, because a trim of a large heap would block it. */
   constructor(
-    private readonly buffer: ObjectBuffer,
+    private readonly storage: Pick<NodeStorage, 'memory' | 'lists'>,
     private readonly nodes: number,
     private readonly mayTrim: boolean,
   ) {
@@ -36,9 +36,12 @@ export class PageRelease {
 
   /** Call it once a second, with the node's total of writes. */
   release(writes: number): void {
-    const { arena, memory } = this.buffer
+    const { lists } = this.storage
+    const { arena, memory } = this.storage.memory
     if (!arena.isThrifty) this.thriftySince = now()
     if (now() < this.thriftySince + thriftyMsMin) return
+    const blocks = lists.takeUnusedRanges(discardedBytesMax)
+    if (blocks.length > 0) guarded(() => discardPages(lists.memory, blocks))
     const ranges = arena.takeUnusedRanges(discardedBytesMax)
     if (ranges.length > 0) {
       guarded(() => discardPages(memory, ranges))

@@ -1,8 +1,11 @@
-// A sorted list behaves like a sorted array, whichever of its pieces are loaded.
+// A sorted list behaves like a sorted array, whichever of its pieces are loaded, in every thread.
 
 import { describe, expect, it } from 'vitest'
 import { randomBelow, seededRandom } from '../../../dist/base/random.js'
 import { countEntry, emptyCounts, type Slots } from '../../../dist/core/indexing/counts.js'
+import { ListMemory } from '../../../dist/core/indexing/list-memory.js'
+import { ListReader } from '../../../dist/core/indexing/list-reader.js'
+import { createListMemory, listFlag } from '../../../dist/core/indexing/list-view.js'
 import { end, mergeEntryPages } from '../../../dist/core/indexing/pages.js'
 import { type Gap, SortedList } from '../../../dist/core/indexing/sorted-list.js'
 import { seeds } from '../../support/runs.js'
@@ -15,7 +18,10 @@ describe('a sorted list', () => {
     (seed) => {
       const random = seededRandom(seed, 1)
       const anyEntry = () => String(randomBelow(random, 4_000)).padStart(4, '0')
-      const list = new SortedList(false)
+      const memory = createListMemory(0)
+      const list = new SortedList(new ListMemory(memory), 'name', false)
+      const reader = new ListReader(memory)
+      list.publish(listFlag.isReady, Infinity)
       const model = new Map<string, number>()
       const within = (from: string, to: string) =>
         [...model.keys()].filter((entry) => entry >= from && entry < to).sort()
@@ -34,11 +40,11 @@ describe('a sorted list', () => {
       for (let step = 0; step < 60; step++) {
         const removesUpTo = step % 10 === 9 ? anyEntry() : ''
         for (const entry of [...within('', removesUpTo), ...Array.from({ length: 400 }, anyEntry)]) {
-          if (model.has(entry)) list.remove(entry, model.get(entry) as number)
+          if (model.has(entry)) list.move({ entry, ends: model.get(entry) as number }, undefined)
           model.delete(entry)
           if (entry < removesUpTo || random() < 0.2) continue
           model.set(entry, seed % 2 === 1 || random() < 0.001 ? step + random() * 5 : Infinity)
-          list.add(entry, model.get(entry) as number)
+          list.move(undefined, { entry, ends: model.get(entry) as number })
         }
         // The clock also moves backwards.
         const wall = step + 10 * (random() - 0.5)
@@ -47,14 +53,17 @@ describe('a sorted list', () => {
         const [from, to] = random() < 0.3 ? ['', end] : [anyEntry(), anyEntry() + (random() < 0.5 ? end : '')]
         const wanted = { from, to, limit: 1 + randomBelow(random, 900), isReverse: random() < 0.5 }
         const live = within(from, to).filter((entry) => (model.get(entry) as number) > wall)
-        expect(loading(() => list.page(wanted, Infinity, wall))).toEqual({
+        const page = {
           entries: (wanted.isReverse ? live.toReversed() : live).slice(0, wanted.limit),
           isCut: live.length > wanted.limit,
-        })
+        }
+        expect(reader.read('name', wanted, wall) ?? page).toEqual(page)
+        expect(loading(() => list.page(wanted, wall))).toEqual(page)
+        expect(reader.read('name', wanted, wall)).toEqual(page)
         const counts = emptyCounts(slots)
         for (const entry of within(from, to)) countEntry(counts, slots, entry, model.get(entry) as number, 1)
         if (random() < 0.5) expect(loading(() => list.countWithin(wanted, slots, 2))).toEqual(counts)
-        expect(list.count).toBe(list.pieces.flatMap(({ entries }) => entries).length)
+        expect(list.count).toBe(list.pieces.flatMap((piece) => piece.entries()).length)
       }
     },
   )

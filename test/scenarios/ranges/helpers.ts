@@ -22,11 +22,16 @@ export function place(world: World, key: string, at: number, options: SimWrite =
   mustPut(world, key, valueAt(at), { ...latest, encoding: 2, ...options })
 }
 
-export function ask(world: World, asked: Partial<Range> | Partial<TryRange> = {}, timeoutMs?: number) {
+export function questionOf(world: World, asked: Partial<Range> | Partial<TryRange>): Range | TryRange {
   const prefix = internalKey(keyIn(world.generations.of(simBucket), ''))
   const bounds = { from: '', to: '\u0100', limit: 1_000, isReverse: false }
-  const question = { type: 'range', prefix, fields: [], ...bounds, n: world.replicaCount, r: 2, ...asked }
-  return answerOf(world, world.client.send(question as Range | TryRange, timeoutMs))
+  return { type: 'range', prefix, fields: [], ...bounds, n: world.replicaCount, r: 2, ...asked } as
+    | Range
+    | TryRange
+}
+
+export function ask(world: World, asked: Partial<Range> | Partial<TryRange> = {}, timeoutMs?: number) {
+  return answerOf(world, world.client.send(questionOf(world, asked), timeoutMs))
 }
 
 /** Returns the keys of a range, or its error code. */

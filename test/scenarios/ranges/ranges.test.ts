@@ -213,7 +213,7 @@ describe('a list', () => {
   )
 })
 
-it('memory-only lists that would fill the heap are dropped, largest first, and writes continue', () => {
+it('memory-only lists that exceed their limit are dropped, largest first, and writes continue', () => {
   const world = startWorld({ seed: 10, nodes: 1 })
   limitLists(world, { pinnedBytesMax: 90_000 })
   const alone = { r: 1, limit: 1 }

@@ -1,5 +1,5 @@
 // Lists are stored alongside their objects. They survive restarts without a scan of the bucket, use a bounded
-// amount of heap, are built in the background, and are rebuilt whenever they might be stale.
+// amount of memory, are built in the background, and are rebuilt whenever they might be stale.
 
 import { describe, expect, it } from 'vitest'
 import { randomBelow, seededRandom } from '../../../dist/base/random.js'
@@ -162,7 +162,7 @@ describe('a stored list', () => {
     expectRight(world)
   })
 
-  it('uses a bounded amount of heap, and can be paged and counted although it is larger', () => {
+  it('uses a bounded amount of memory, and can be paged and counted although it is larger', () => {
     const memoryBytes = 1024 * 1024
     const { world, walks } = watchedWorld({ seed: 5, nodes: 2, memoryBytes })
     const padding = '.'.repeat(200)

@@ -6,6 +6,7 @@ import { RingspunError } from '../../../dist/base/errors.js'
 import { bucketOf, bucketPrefix } from '../../../dist/base/internal-key.js'
 import { type Random, randomBelow } from '../../../dist/base/random.js'
 import type { Key, Millis, Partition } from '../../../dist/base/units.js'
+import type { Page } from '../../../dist/core/indexing/pages.js'
 import { supervisorThread } from '../../../dist/core/protocol/address.js'
 import type { ClientMessage, GatewayMessage } from '../../../dist/core/protocol/envelope.js'
 import type { Scan, ScanResponse } from '../../../dist/core/protocol/pages.js'
@@ -215,6 +216,13 @@ export class TransactionClient implements TransactionPorts {
       stopTimer()
       done(response)
     }
+  }
+
+  peekRange(message: Range): Page | undefined {
+    const { world, quorums, readsMemory } = this.environment
+    if (!readsMemory || !this.attachment.isAttached()) return undefined
+    const page = world.shared.ranges.read(message, quorums.n, world.wall())
+    return typeof page === 'object' ? page : undefined
   }
 
   peek(key: Key): { readonly object: StoredObject | undefined } | undefined {
