@@ -1,8 +1,8 @@
 // Tests which values an index holds, and how a range treats its bounds, offset and cursor.
 
 import { expect, test, vi } from 'vitest'
-import type { ClusterBase } from '../../dist/client/cluster/cluster-base.js'
 import type { Bucket, RangeOptions } from '../../dist/index.js'
+import { SharedRanges } from '../../dist/runtime/shared/shared-ranges.js'
 import { errorOf, openShared } from './helpers.js'
 
 const cluster = await openShared({ conflicts: 'last-write-wins' })
@@ -83,16 +83,16 @@ test('a range fails if its index is empty because the path of a field leads thro
   expect(await keysOf(orders, { equals: ['tea'] })).toBe('')
 })
 
-test('a bounded range or count needs no further request to rule out arrays', async () => {
+test('a bounded range or count needs no further read to rule out arrays', async () => {
   const bucket = cluster.bucket('no-arrays', { indexes: { by: ['owner', 'v'] } })
   await bucket.put('a', { owner: 'ann', v: 1 })
   const bounds = { index: 'by', equals: ['ann'], from: 1 }
   await keysOf(bucket, bounds)
-  const { requests } = (cluster as unknown as ClusterBase).core.current
-  const send = vi.spyOn(requests, 'send')
+  // Every request is first tried on shared memory.
+  const read = vi.spyOn(SharedRanges.prototype, 'read')
   expect([await keysOf(bucket, bounds), await bucket.count(bounds)]).toEqual(['a', 1])
-  const limits = send.mock.calls.flatMap(([message]) => (message.type === 'range' ? [message.limit] : []))
-  send.mockRestore()
+  const limits = read.mock.calls.map(([{ limit }]) => limit)
+  read.mockRestore()
   // A count lists the keys while a replica is still missing the write.
   expect(limits.filter((limit) => limit < 1_000)).toEqual([128, 0])
 })

@@ -4,6 +4,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { limits } from '../../dist/base/limits.js'
 import { randomBelow, seededRandom } from '../../dist/base/random.js'
+import { RangeReader } from '../../dist/client/bucket/range-reader.js'
 import { readCursor } from '../../dist/client/bucket/scan.js'
 import { transactionsOf } from '../../dist/client/transactions/ports.js'
 import type { LocalCluster } from '../../dist/owner/cluster/cluster.js'
@@ -69,13 +70,22 @@ async function disturbed(seed: number) {
     states.push([...model])
   }
   await shuffle()
-  const { send } = core.current.requests
-  spyOn(core.current.requests, 'send').mockImplementation(async (...request) => {
-    const answer = await send.apply(core.current.requests, request)
-    if (writesLeft-- > 0) writing = writing.then(shuffle)
-    await writing
-    return answer
-  })
+  type Step = (this: unknown, ...given: unknown[]) => Promise<unknown>
+  const writeAfter = (step: Step): Step =>
+    async function (...given) {
+      const result = await step.apply(this, given)
+      if (writesLeft-- > 0) writing = writing.then(shuffle)
+      await writing
+      return result
+    }
+  // A range that reads shared memory sends no request.
+  for (const [owner, name] of [
+    [core.current.requests, 'send'],
+    [RangeReader.prototype, 'fetch'],
+  ] as const) {
+    const disturbedStep = writeAfter((owner as unknown as Record<string, Step>)[name])
+    spyOn(owner, name).mockImplementation(disturbedStep)
+  }
   const opened = spyOn(snapshots, 'open')
   const check = async (read: () => Promise<unknown>, expected: (state: Entry[]) => unknown) => {
     // One transaction makes the read start over, and many make it use a snapshot.

@@ -5,6 +5,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { RangeReader } from '../../dist/client/bucket/range-reader.js'
 import { transactionsOf } from '../../dist/client/transactions/ports.js'
 import type { Bucket } from '../../dist/index.js'
 import type { LocalCluster } from '../../dist/owner/cluster/cluster.js'
@@ -164,13 +165,12 @@ describe('a transaction', () => {
     await cluster.update(keysOf(bucket, 'a', 'c', 'd'), () => [0, 0, 0], patient)
     // The nodes propose the locked key b, which has no value, so the page needs a second step for c.
     await abandon(cluster, bucket.name, { b: 1 }, false, 60_000)
-    const { requests } = (cluster as LocalCluster).core.current
-    const { send } = requests
+    const reader = RangeReader.prototype as unknown as { fetch(...given: unknown[]): Promise<unknown> }
+    const { fetch } = reader
     let steps = 0
-    const spy = vi.spyOn(requests, 'send').mockImplementation(async (message, ...rest) => {
-      if (message.type === 'range' && ++steps === 2)
-        await cluster.update(keysOf(bucket, 'a', 'c'), () => [-1, 1], patient)
-      return send.call(requests, message, ...rest)
+    const spy = vi.spyOn(reader, 'fetch').mockImplementation(async function (this: unknown, ...given) {
+      if (++steps === 2) await cluster.update(keysOf(bucket, 'a', 'c'), () => [-1, 1], patient)
+      return fetch.apply(this, given)
     })
     onTestFinished(() => spy.mockRestore())
     const { entries } = await bucket.range({ ...patient, limit: 2 })

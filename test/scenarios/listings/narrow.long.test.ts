@@ -21,7 +21,7 @@ const { propose, read } = steps
 
 afterEach(() => void vi.restoreAllMocks())
 
-/** Repeats a call until the list serves it with one request. */
+/** Repeats a call until the list serves it, from shared memory or else with one request. */
 async function untilServed(cluster: LocalCluster, call: () => Promise<unknown>, result: unknown) {
   const send = vi.spyOn(cluster.core.current.requests, 'send')
   const results: unknown[] = []
@@ -30,7 +30,8 @@ async function untilServed(cluster: LocalCluster, call: () => Promise<unknown>, 
     results.push(await call())
     return send.mock.calls.map(([{ type }]) => type)
   }
-  await expect.poll(requests, { timeout: 30_000, interval: 5 }).toEqual(['try-range'])
+  const expected = cluster.core.current.shared ? [] : ['try-range']
+  await expect.poll(requests, { timeout: 30_000, interval: 5 }).toEqual(expected)
   for (const each of results) expect(each).toEqual(result)
 }
 
