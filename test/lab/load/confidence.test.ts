@@ -22,8 +22,8 @@ function warningsOf(more: object): readonly string[] {
 }
 
 test.each([
-  ['p99.9=10ms', 1_278, 0, true],
-  ['p99.9=10ms', 1_276, 2, true],
+  ['p99.9=10ms', 4_998, 2, true],
+  ['p99.9=10ms', 4_994, 6, true],
   ['p99.9=10ms', 99_900, 100, true],
   ['p99.9=10ms', 1_270, 8, undefined],
   ['p99.9=10ms', 5_000, 0, undefined],

@@ -319,7 +319,8 @@ describe('the command', () => {
   test('exits with status 1 if a service level is missed, and with 64 for invalid options', () => {
     const missed = run('--sla', 'p50=1ms@2000000000')
     expect(missed.status).toBe(64)
-    expect(run('--sla', 'p99=1s@100').status).toBe(0)
+    expect(run('--sla', 'p50=1s@100').status).toBe(0)
+    expect(run('--sla', 'p99=1s@100').status).toBe(2)
     expect(run('--sla', 'get:p0.1=0ms').status).toBe(1)
     expectRefused(run('--thread', '2'), 64, /did you mean --threads/)
     expectRefused(run('--event', '100ms kill node 1'), 64, /empty: has no nodes/)

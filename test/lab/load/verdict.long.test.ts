@@ -256,7 +256,7 @@ test('compared runs may share a prefix or a database, but not both', async () =>
 
 test('a service level is applied to its type, refused without one, and undecided after a stop', async () => {
   const { target, data } = await startMock()
-  const options = { ...short, target, requests: 100, sla: ['get:p99=10m'] }
+  const options = { ...short, target, requests: 100, sla: ['get:p90=10m'] }
   await expect(runLoad({ ...options, workload: workloads['cache'] })).rejects.toThrow(
     /no get operations, only fill/,
   )
