@@ -5,6 +5,7 @@ import { formatArrivals } from '../../lab/load/arrivals.js'
 import { persistenceTexts } from '../../lab/load/comparison.js'
 import type { Latencies } from '../../lab/load/measured.js'
 import type { Check, EventReport, LoadReport, ServerReport, Step, Verdict } from '../../lab/load/report.js'
+import { describeResult } from '../../lab/load/service-level.js'
 import { foldText } from '../terminal/fit.js'
 import { bytes, table } from '../terminal/table.js'
 import { conclusionsOf } from './load-conclusion.js'
@@ -31,7 +32,11 @@ const latencyTitles = ['MEAN', 'P50', 'P99', 'P99.9', 'P99.99', 'MAX']
 const latencyFields = ['mean', 'p50', 'p99', 'p999', 'p9999', 'max'] as const
 const operationTitles = ['OPERATION', 'PER SECOND', ...latencyTitles, 'FAILED']
 
-export function render(reports: readonly LoadReport[]): string[] {
+/** `saved` has the earlier run, if any, with which each report is compared. */
+export function render(
+  reports: readonly LoadReport[],
+  saved: readonly (LoadReport | undefined)[] = [],
+): string[] {
   const isAlone = reports.length === 1
   const sections = reports.flatMap((report, run) => {
     const tables = [payloadTable(report), stepTable(report)].filter((each) => each.rows.length > 0)
@@ -48,7 +53,11 @@ export function render(reports: readonly LoadReport[]): string[] {
   const top = isAlone
     ? table(operationTitles, operationTable(reports[0] as LoadReport).rows)
     : compare(reports)
-  const conclusions = conclusionsOf(reports).flatMap(({ text }) => ['', ...foldText(text, lineWidth)])
+  const pairs = reports.flatMap((report, run) => (saved[run] ? conclusionsOf([saved[run], report]) : []))
+  const conclusions = [...conclusionsOf(reports), ...pairs].flatMap(({ text }) => [
+    '',
+    ...foldText(text, lineWidth),
+  ])
   return [
     ...top,
     ...failuresNote(reports).flatMap((note) => ['', note]),
@@ -70,9 +79,9 @@ function phaseLines(reports: readonly LoadReport[]): string[] {
     ...notes,
     '',
     ...phaseAnswers(reports).flatMap((answer) => foldText(answer, lineWidth)),
-    // The checks of a custom workload say what the events did to its data, which is part of the answer.
+    // The service levels and the checks of a custom workload are part of the answer.
     ...reports.flatMap((report, run) =>
-      report.invariants?.length
+      report.invariants?.length || report.sla.length > 0
         ? outcomeLines(report).map((line) => `${reports.length > 1 ? `${letterOf(run)} ` : ''}${line}`)
         : [],
     ),
@@ -212,7 +221,9 @@ export function verdictLines(report: LoadReport): string[] {
 
 function outcomeLines(report: LoadReport): string[] {
   const { verdict, problems, invariants } = report
-  if (problems.length > 0) return problemLines(report)
+  const holding = invariants?.filter(({ problem }) => problem === undefined) ?? []
+  if (problems.length > 0)
+    return [...holding.map(({ name }) => `the check "${name}" holds`), ...problemLines(report)]
   if (verdict !== 'passed')
     return [`NOT VERIFIED: ${invariants ? 'the workload has no checks' : 'the target stores nothing'}`]
   const held = invariants?.map(({ name }) => name) ?? ["every checked read met the target's guarantees"]
@@ -230,7 +241,10 @@ export function stepTable({ steps = [], search }: LoadReport): Table {
   if (search === undefined) return { titles, rows: steps.map(row) }
   return {
     titles: [...titles, 'SLA'],
-    rows: search.trials.map((trial) => [...row(trial), trial.holds ? 'met' : 'missed']),
+    rows: search.trials.map((trial) => [
+      ...row(trial),
+      trial.holds ? (trial.isUndecided ? 'not verified' : 'met') : 'missed',
+    ]),
   }
 }
 
@@ -375,9 +389,7 @@ export function notesOf(report: LoadReport): string[] {
     const action = actionOf(event.text)
     lines.push(`at ${event.second} s: ${action}: ${event.error ?? outcomeOf(event, report.seconds)}`)
   }
-  for (const { text, holds, ms } of sla) {
-    if (holds) lines.push(`${text} is met: ${milliseconds(ms)} ms`)
-  }
+  for (const result of sla) if (result.holds) lines.push(`${result.text} is met: ${describeResult(result)}`)
   if (search?.rate !== undefined)
     lines.push(`the highest rate that meets the service level is ${perSecond(search.rate)} per second`)
   for (const [name, counts] of Object.entries(report.calls ?? {})) {

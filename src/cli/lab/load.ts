@@ -99,7 +99,11 @@ const options: readonly Option[] = [
   ...httpOptions,
   { name: 'csv', value: 'FILE', help: 'write one CSV row per second' },
   { name: 'html', value: 'FILE', help: 'write a self-contained report with charts' },
-  { name: 'compare', value: 'FILE', help: 'add an earlier run, saved from --json, to the --html report' },
+  {
+    name: 'compare',
+    value: 'FILE',
+    help: 'compare with a run saved from --json, to which an --sla such as p99<=1.2x refers',
+  },
   { name: 'hdr-log', value: 'FILE', help: 'write latency histograms in the HdrHistogram log format' },
   { name: 'json', help: 'print JSON, and no progress' },
   { name: 'help', help: 'show this help' },
@@ -125,6 +129,8 @@ ${optionLines(options)}
 Rates: 5000 (at random intervals), fixed:5000, 1000..8000 (ramp), 1000,2000,4000 (steps), sine:1000..8000/60s
 Events: kill, wipe, stall, isolate, heal, join, leave: '10s kill node 2 for 5s', '10s stall node 2 for 500ms'
 Events of a shared cluster: '10s kill holder', '10s stall holder for 2s', '10s replace holder'
+Service levels: p99.9=20ms@5000rps, get:p99=5ms, 'errors<=1%', 'hits>=90%', 'throughput>=5000'; for one phase,
+  'max=2s during kill holder', 'p99=5ms before' or 'p99=5ms after'; relative to --compare, 'p99<=1.2x'
 Placeholders in commands: __key__ (a key of the run), __data__ (a value), __rand_int__ (a number below --keys)
 Times: latency counts from when an operation was due, and service time from when it was sent
 
@@ -195,15 +201,16 @@ function loadOptions(given: Arguments): CommonOptions {
   return Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined))
 }
 
-const conflicts = { scale: ['http', 'search', 'html', 'hdr-log', 'one-pass', 'prefix'], search: ['http'] }
+const conflicts = {
+  scale: ['http', 'search', 'html', 'hdr-log', 'one-pass', 'prefix', 'compare'],
+  search: ['http'],
+}
 
 function checkConflicts(given: Arguments): void {
   for (const [name, others] of Object.entries(conflicts)) {
     const other = others.find((each) => given[name] !== undefined && given[each] !== undefined)
     if (other !== undefined) throw new UsageError(`--${other} cannot be combined with --${name}`)
   }
-  if (given['compare'] !== undefined && given['html'] === undefined)
-    throw new UsageError('--compare needs --html, which names the file for the comparison')
 }
 
 /** Other commands take these settings as options, but here each target has its own. */
@@ -235,7 +242,11 @@ async function run(args: readonly string[]): Promise<number> {
   const [csv, html, compare] = ['csv', 'html', 'compare'].map((name) => given[name]?.toString())
   for (const path of [csv, html]) if (path !== undefined) checkWritable(path)
   const earlier = compare === undefined ? [] : (await import('./load-html.js')).readReports(compare)
-  const mode = { isQuiet: isJson, isSearch: given['search'] === true, http }
+  const saved = (targets.length === 0 ? ['cluster:'] : targets).map(
+    (name, at) =>
+      earlier.find(({ target }) => target === `${name} (from ${compare})`) ?? earlier[at] ?? earlier[0],
+  )
+  const mode = { isQuiet: isJson, isSearch: given['search'] === true, http, saved }
   const reports = await measure(targets, common, mode)
   const exitCode = exitCodeOf(reports)
   if (isJson)
@@ -245,7 +256,7 @@ async function run(args: readonly string[]): Promise<number> {
       reports,
       conclusions: conclusionsOf(reports),
     })
-  else print(render(reports))
+  else print(render(reports, saved))
   if (csv !== undefined) writeFileSync(csv, csvOf(reports))
   if (html !== undefined) {
     const { renderHtml } = await import('./load-html.js')
@@ -273,16 +284,24 @@ async function warn(warning: string, signal: AbortSignal): Promise<void> {
   await pause(cancelSeconds * 1000, undefined, { signal }).catch(() => {})
 }
 
+interface Mode {
+  readonly isQuiet: boolean
+  readonly isSearch: boolean
+  readonly http: Http | undefined
+  /** The earlier run with which each target is compared. */
+  readonly saved: readonly (LoadReport | undefined)[]
+}
+
 /** Runs the load. The first Ctrl+C stops it and still produces a report. The second exits immediately. */
 async function measure(
   given: readonly string[],
   common: CommonOptions,
-  { isQuiet, isSearch, http }: { isQuiet: boolean; isSearch: boolean; http: Http | undefined },
+  { isQuiet, isSearch, http, saved }: Mode,
 ): Promise<LoadReport[]> {
   const { runByTurns, searchRate } = await import('../../lab/load/index.js')
   const { checkLoadOptions } = await import('../../lab/load/options.js')
   const { isCustomSource } = await import('../../lab/load/workload-source.js')
-  const { client, workload } = checkLoadOptions({ ...common, target: given[0] ?? 'cluster:' })
+  const { client, workload } = checkLoadOptions({ ...common, sla: [], target: given[0] ?? 'cluster:' })
   const isCustom = await isCustomSource(workload, client.parameters)
   const targets = given.length > 0 ? given : [isCustom ? 'empty:' : 'cluster:']
   const progress = new LoadProgress(targets, client, isQuiet, isCustom)
@@ -299,6 +318,7 @@ async function measure(
     (target, at): LoadOptions => ({
       ...common,
       ...(common.histogramLog && { histogramLog: numbered(common.histogramLog, at) }),
+      ...(saved[at] && { compare: saved[at] }),
       target,
       signal: interruption.signal,
       onPhase: (phase) => progress.showPhase(at, phase),

@@ -23,7 +23,7 @@ import {
 import type { Schedule } from './arrivals.js'
 import { isWarmUp, type Part } from './client-settings.js'
 import { threadMicros, utilizationMeter } from './cpu-time.js'
-import type { EventPhases } from './event-phases.js'
+import type { EventPhases, PhaseCounts } from './event-phases.js'
 import type { IntervalRecorder } from './histogram-log.js'
 import { KeyOrder } from './key-order.js'
 import {
@@ -39,7 +39,7 @@ import { isOutageTooLong, outageMsMax, outageSampleMs, suspensionMsMin } from '.
 import { addPayload } from './payload.js'
 import { type Session, Slot, type SlotOwner } from './perform.js'
 import type { Outages } from './report.js'
-import type { PeriodCounts, Steps } from './steps.js'
+import type { StepCounts, Steps } from './steps.js'
 import { failureOf, type Period } from './targets/connection.js'
 import { type AnyWorkload, isWorkloadFailure, type Moment, type Operation } from './workload.js'
 
@@ -94,8 +94,8 @@ export interface PartResult {
   readonly queued: number
   /** The measured time in which this client did not run at all. */
   readonly suspendedMs: Millis
-  readonly steps: readonly PeriodCounts[]
-  readonly phases: readonly PeriodCounts[]
+  readonly steps: readonly StepCounts[]
+  readonly phases: readonly PhaseCounts[]
   readonly lastSecond: number
   /** The outages that the client has seen in all parts so far. */
   readonly outages: Outages
@@ -270,9 +270,10 @@ export class ClientLoop implements SlotOwner {
         this.record(measured.lookupServiceTimes, 'missWithoutOrigin', ended - sent - slot.originWaitMs)
     }
     recorder?.record(type, ended - intended)
-    if (operation.type !== 'call') addPayload(measured.payloads, type, slot.payload)
+    if (operation.type !== 'call' || slot.payload.hits + slot.payload.misses > 0)
+      addPayload(measured.payloads, type, slot.payload)
     if (schedule !== undefined) this.noteArrival(slot)
-    this.notePhase(slot, true)
+    this.notePhase(slot, type, true)
     try {
       if (found !== undefined) this.noteRead(operation as Operation, found.values)
       workload.ended?.(operation as Operation)
@@ -422,17 +423,18 @@ export class ClientLoop implements SlotOwner {
     recordMillis(measured.failures, slot.ended - slot.intended)
     const step = this.settings.steps?.at(slot.intended - this.startAt)
     if (step !== undefined) step.failed++
-    this.notePhase(slot, false)
+    this.notePhase(slot, type, false)
   }
 
-  private notePhase({ intended, ended }: Slot, hasSucceeded: boolean): void {
+  private notePhase({ intended, ended, payload }: Slot, type: string, hasSucceeded: boolean): void {
     const { phases } = this.settings
     if (phases === undefined || this.second < 0) return
     const { startAt, endAt } = this
     const phase = phases.ofOperation(intended - startAt, Math.min(ended, endAt) - startAt)
-    if (!hasSucceeded) phase.failed++
+    if (!hasSucceeded) phase.failed[type] = (phase.failed[type] ?? 0) + 1
     else {
-      recordMillis(phase.latencies, ended - intended)
+      this.record(phase.latencies, type, ended - intended)
+      addPayload(phase.payloads, type, payload)
       if (ended <= endAt) phases.at(ended - startAt).completed++
     }
   }

@@ -151,6 +151,7 @@ export class Client implements ClientControl {
     const stores = this.connection.stores && !isCustom
     const properties = isCustom ? undefined : this.connection.properties
     const { note, operationTypes: types, grows, isCache = false } = this.workload
+    this.phases = EventPhases.of(settings.eventTimes, this.parts.newSamples ?? newHistogram, types)
     const entryBytes = grows ? undefined : this.initial.entryBytes
     const hasInitialKeys = this.workload.initial !== undefined
     return { stores, guarantees, properties, isCache, hasInitialKeys, bucket, note, types, entryBytes }
@@ -230,17 +231,16 @@ export class Client implements ClientControl {
   }
 
   async run(part: Part, reportSecond: ReportSecond): Promise<PartResult> {
-    const { inFlight, durationMs, hasDuration, arrivals, plannedFaults, eventTimes } = this.parts.settings
+    const { inFlight, durationMs, hasDuration, arrivals, plannedFaults } = this.parts.settings
     const { workload, session, quota, recorder, schedule } = this
     const { newSamples = newHistogram } = this.parts
-    this.phases = this.warmUp === undefined ? EventPhases.of(eventTimes, newSamples) : undefined
     this.loop = new ClientLoop({
       workload,
       session,
       quota,
       recorder,
       steps: Steps.of(arrivals, durationMs, newSamples),
-      phases: this.phases,
+      phases: this.warmUp === undefined ? this.phases : undefined,
       newSamples,
       spares: this.spares,
       hasDuration,

@@ -145,12 +145,13 @@ class FunctionCall implements Call {
 
   async start(receiver: Receiver<unknown>): Promise<void> {
     this.receiver = receiver
+    let result: unknown
     try {
-      await this.operation.run(this.context, this.state)
+      result = await this.operation.run(this.context, this.state)
     } catch (error) {
       return this.fail(error)
     }
-    this.end('acknowledged')?.resolve(undefined)
+    this.end('acknowledged')?.resolve(result)
   }
 
   fail(error: unknown): void {

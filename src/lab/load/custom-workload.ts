@@ -39,7 +39,10 @@ export interface CheckContext<Name extends string = string> extends WorkloadCont
   readonly calls: Calls<Name>
 }
 
-/** An operation succeeds if it returns, and fails if it throws. A failed assertion also fails the run. */
+/**
+ * An operation succeeds if it returns, and fails if it throws. A failed assertion also fails the run. The
+ * results 'hit' and 'miss' count toward the hit ratio.
+ */
 export type OperationFunction<State = undefined> = (context: WorkloadContext, state: State) => unknown
 
 /** An operation with a weight, which is its frequency relative to the others. A plain function has weight 1. */

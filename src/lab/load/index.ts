@@ -15,6 +15,7 @@ export type { Kind, Latencies, Percentile, Versions } from './measured.js'
 export type { LoadOptions, OnRow, Phase } from './options.js'
 export type { Payload } from './payload.js'
 export type {
+  Breakdown,
   Check,
   EventPhase,
   EventReport,

@@ -20,6 +20,7 @@ import {
 } from '../../client/arguments/option-checks.js'
 import { isRedisUrl, parseRedisUrl } from '../../redis-client/address.js'
 import { type Arrivals, checkArrivals } from './arrivals.js'
+import { withBaseline } from './baseline.js'
 import type { ClientSettings } from './client-settings.js'
 import { isCustom } from './custom-workload.js'
 import { eventTimesOf } from './event-phases.js'
@@ -27,7 +28,7 @@ import { type LoadEvent, parseEvent } from './events.js'
 import { withTargetSettings } from './explicit-settings.js'
 import { optionError } from './option-error.js'
 import { plannedFaultsOf } from './outages.js'
-import type { Row } from './report.js'
+import type { LoadReport, Row } from './report.js'
 import { parseServiceLevel, type ServiceLevel } from './service-level.js'
 import { prefixFor, type TargetInput, type TargetSettings } from './targets/connection.js'
 import type { Workload, WorkloadKind } from './workload.js'
@@ -137,8 +138,13 @@ export interface LoadOptions {
   readonly events?: readonly string[]
   /** Kills, stalls or replaces the holder even if other programs are using its directory. */
   readonly allowFaults?: boolean
-  /** Latency targets, such as `['p99.9=20ms@5000rps']`. Missed targets appear in the report's `problems`. */
+  /**
+   * Service levels, such as `['p99.9=20ms@5000rps', 'errors<=1%', 'hits>=90%', 'max=2s during kill holder']`.
+   * Those that are missed appear in the report's `problems`.
+   */
   readonly sla?: readonly string[]
+  /** The report of an earlier run, to which a service level such as `'p99<=1.2x'` refers. */
+  readonly compare?: LoadReport
   /** Bucket properties for a cluster target. They override those of the workload. */
   readonly bucket?: Partial<BucketProperties>
   /**
@@ -192,6 +198,7 @@ export const loadShape: Shape<LoadOptions> = {
   keys: integer(1, 100_000_000),
   events: onUse,
   sla: onUse,
+  compare: satisfying('the report of a run', (report) => typeof Object(report).perSecond === 'number'),
   prefix: satisfying(
     'a string of 1 to 200 characters',
     (text) => typeof text === 'string' && /^\P{Cs}{1,200}$/u.test(text),
@@ -355,7 +362,7 @@ export function checkLoadOptions(given: LoadOptions): RunSettings {
   if (late !== undefined) {
     throw optionError('events', `event ${JSON.stringify(late.text)}: the run ends after ${seconds} seconds`)
   }
-  const levels = sla.map(parseServiceLevel)
+  const levels = sla.map((text) => withBaseline(parseServiceLevel(text, events), options.compare))
   const hasDefaultWarmUp = !isCounted && options.warmUpSeconds === undefined
   const rules = { hasDefaultWarmUp, allowEvictions: options.allowEvictions === true, events, sla: levels }
   return { client, target, workload, ...rules, onPhase, onRow, onWarning }

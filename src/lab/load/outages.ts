@@ -77,7 +77,7 @@ export function isOutageTooLong(outageMs: Millis, elapsedMs: Millis, planned: re
  */
 export function withOutage(
   result: ServiceLevelResult,
-  { percentile, msMax }: ServiceLevel,
+  { percentile, limit }: ServiceLevel,
   { longestMs, totalMs }: Outages,
   seconds: number,
 ): ServiceLevelResult {
@@ -85,7 +85,7 @@ export function withOutage(
   // This is a lower bound: requests wait least if the total consists of the shortest possible outages.
   const repeatedMs = totalMs > allowedMs ? outageMsMin * (1 - allowedMs / totalMs) : 0
   const ms = Math.max(result.ms, longestMs - allowedMs, repeatedMs)
-  const { isWithinError: _, ...certain } = result
-  const isMissed = Math.max(longestMs - allowedMs, repeatedMs) > msMax
-  return { ...(isMissed ? certain : result), ms, holds: result.holds && ms <= msMax }
+  const { isWithinError: _, undecided: _undecided, ...certain } = result
+  const isMissed = Math.max(longestMs - allowedMs, repeatedMs) > limit
+  return { ...(isMissed ? certain : result), ms, holds: result.holds && ms <= limit }
 }

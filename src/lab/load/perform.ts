@@ -66,7 +66,7 @@ export class Slot implements Receiver<unknown> {
   originWaitMs: Millis | undefined
   readonly payload = newPayload()
   private readonly ticket = new Ticket()
-  private request: 'read' | 'read-through' | 'write' | 'other' = 'other'
+  private request: 'read' | 'read-through' | 'call' | 'write' | 'other' = 'other'
   private key = ''
   /** The value of this slot's latest load in a read-through. */
   private loaded: Buffer | undefined
@@ -114,7 +114,10 @@ export class Slot implements Receiver<unknown> {
         return
       }
     } else if (request === 'read-through') this.endReadThrough(result as Loaded)
-    else if (request === 'write') {
+    else if (request === 'call') {
+      if (result === 'hit') this.payload.hits++
+      else if (result === 'miss') this.payload.misses++
+    } else if (request === 'write') {
       ledger?.endWrite(ticket, 'acknowledged', this.ended)
       sample?.add({ key, operation, began: this.began })
     } else countReply(this.payload, result)
@@ -131,6 +134,7 @@ export class Slot implements Receiver<unknown> {
   }
 
   private call(call: Call): void {
+    this.request = 'call'
     this.sent = now()
     call.start(this)
   }

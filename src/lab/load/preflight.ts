@@ -7,7 +7,7 @@ import { kinds } from './measured.js'
 import { optionError } from './option-error.js'
 import type { RunSettings } from './options.js'
 import type { ServerReport } from './report.js'
-import { levelTypeOf } from './service-level.js'
+import { levelError, levelTypeOf } from './service-level.js'
 import type { Target } from './targets/connection.js'
 import { throwawayKeysMax, throwawayValueBytesMax } from './throwaway-keys.js'
 
@@ -57,7 +57,7 @@ function refuseUnknownOperations(sla: RunSettings['sla'], names: readonly string
     const near = closest(kind, names)
     const known = near === undefined ? `only ${[...new Set(names)].join(' and ')}` : `did you mean ${near}?`
     const reason = `the workload has no ${kind} operations, ${known}`
-    throw optionError('sla', `service level ${JSON.stringify(text)}: ${reason}`)
+    throw levelError(text, reason)
   }
 }
 

@@ -55,6 +55,9 @@ export interface Step {
   readonly busy: number
 }
 
+/** The measurements per operation type, as `LoadReport` has them for the whole run. */
+export type Breakdown = Pick<LoadReport, 'latencies' | 'latenciesWithFailures' | 'payloads'>
+
 export type PhasePercentile = 'p50' | 'p99' | 'p999'
 
 /**
@@ -84,12 +87,15 @@ export interface EventPhase {
   readonly latenciesWithFailures: Latencies | undefined
   /** The percentiles that are unreliable, because fewer than four operations lie above them. */
   readonly tooFewSamples: readonly PhasePercentile[]
+  readonly byType: Breakdown
 }
 
 /** One run of a search for the highest rate. */
 export interface Trial extends Step {
-  /** Whether the target kept up with the rate, and met every service level. */
+  /** Whether the target kept up with the rate, and missed no service level. */
   readonly holds: boolean
+  /** Set if a service level could not be judged, as with too few samples. The search then tries more. */
+  readonly isUndecided?: true
 }
 
 /** A run is 'not-verified' if it found no fault, but could not confirm that the target keeps its writes. */
@@ -305,7 +311,7 @@ export interface LoadReport {
   readonly unsent: number
   /** The number of open-loop operations that were sent late because too many others were in flight. */
   readonly queued: number
-  /** The fraction of reads that found a value. Undefined unless the workload is a cache. */
+  /** The fraction of reads that found a value. Undefined unless the workload is a cache, or counts hits. */
   readonly hitRatio: number | undefined
   /** The number of loads that reached the simulated origin. Undefined unless the workload has fills. */
   readonly originLoads: number | undefined

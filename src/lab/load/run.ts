@@ -20,6 +20,7 @@ import { TargetCpuMeter } from './cpu-time.js'
 import { sumOfTallies } from './custom-run.js'
 import { EventPhases } from './event-phases.js'
 import { EventTimers } from './event-timers.js'
+import { absolute, coversPhase, hitRatioOf } from './gates.js'
 import type { HistogramLog } from './histogram-log.js'
 import { checkKeptKeys } from './kept-keys.js'
 import type { Findings } from './ledger/check.js'
@@ -284,10 +285,9 @@ export class LoadRun {
     // The target may also evict while the keys are read back.
     const observed = await this.target.observe()
     const check = findings && this.check(findings, prepared, observed, events)
-    const measured = this.totals.report(sla)
-    const { none, one, two, more } = measured.versions
-    const hits = one + two + more
-    const isCache = prepared.isCache || measured.latencies.fill !== undefined
+    const measured = this.totals.report(sla, events)
+    const isCache = prepared.isCache || this.settings.custom || measured.latencies.fill !== undefined
+    const hitRatio = hitRatioOf(measured.payloads)
     const { seed, clients, inFlight, arrivals, keys } = client
     const { servers = [] } = observed
     const { address } = this.target
@@ -317,12 +317,11 @@ export class LoadRun {
       processor: { ...measured.processor, server: await this.targetCpu.microsPer(measured.operations) },
       cache:
         address?.type === 'cache' ? { memory: address.budget, evictions: observed.evictions } : undefined,
-      sla: measured.sla.map((result, at) => this.qualify(result, sla[at] as ServiceLevel, measured.seconds)),
+      sla: measured.sla.map((result, at) => this.qualify(result, sla[at] as ServiceLevel, measured)),
       stolenShare: this.steal.share,
       otherProgramsShare: await this.otherProgramsShare(),
-      hitRatio: isCache && hits + none > 0 ? hits / (hits + none) : undefined,
+      hitRatio: isCache && hitRatio >= 0 ? hitRatio : undefined,
       events,
-      phases: this.phases?.report(events, measured.seconds * 1000),
       check,
       ...(await this.customResults()),
     }
@@ -366,11 +365,21 @@ export class LoadRun {
   }
 
   /** Adds the facts that the latencies do not show to the result of a service level. */
-  private qualify(result: ServiceLevelResult, level: ServiceLevel, seconds: number): ServiceLevelResult {
+  private qualify(
+    result: ServiceLevelResult,
+    level: ServiceLevel,
+    { seconds, phases = [] }: Pick<LoadReport, 'seconds' | 'phases'>,
+  ): ServiceLevelResult {
     if (!this.isComplete) return { ...result, holds: false, undecided: 'the run was stopped early' }
     if (this.missingKeys !== undefined) return { ...result, holds: false, undecided: this.missingKeys }
     const isClosedLoop = this.settings.client.arrivals === undefined
-    return isClosedLoop ? withOutage(result, level, this.outages, seconds) : result
+    if (!isClosedLoop || Number.isNaN(result.ms) || typeof level.baseline === 'string') return result
+    if (level.phase === undefined) return withOutage(result, absolute(level), this.outages, seconds)
+    if (level.phase !== 'event') return result
+    // The outages are put down to the events, but no part of one can be longer than its phase.
+    const ms = 1000 * Math.max(...phases.map((phase) => (coversPhase(level, phase) ? phase.seconds : 0)))
+    const longestMs = Math.min(ms, this.outages.longestMs)
+    return withOutage(result, absolute(level), { longestMs, totalMs: longestMs }, ms / 1000)
   }
 
   private async readBack({ guarantees }: Prepared): Promise<Findings[]> {

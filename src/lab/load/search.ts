@@ -92,6 +92,7 @@ function trialOf(rate: number, report: LoadReport): Trial {
     latencies: latencies.all,
     busy: generator.busy,
     holds,
+    ...(report.sla?.some(({ undecided }) => undecided) && { isUndecided: true }),
   }
 }
 

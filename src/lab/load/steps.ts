@@ -7,34 +7,16 @@ import type { Arrivals } from './arrivals.js'
 import { addSamples, latenciesOf, type Samples } from './measured.js'
 import type { Row, Step } from './report.js'
 
-/** The measurements of one step or phase, which can be sent between threads. */
-export interface PeriodCounts<H extends Samples = Samples> {
+/** The measurements of one step, which can be sent between threads. */
+export interface StepCounts<H extends Samples = Samples> {
   readonly latencies: H
   completed: number
   failed: number
   unsent: number
 }
 
-export function newPeriodCounts<H extends Samples>(latencies: H): PeriodCounts<H> {
-  return { latencies, completed: 0, failed: 0, unsent: 0 }
-}
-
-/** Adds one client's measurements to the totals, period by period. */
-export function addPeriodCounts(
-  sums: readonly PeriodCounts<RecordableHistogram>[],
-  more: readonly PeriodCounts[],
-): void {
-  for (const [at, { latencies, completed, failed, unsent }] of more.entries()) {
-    const sum = sums[at] as PeriodCounts<RecordableHistogram>
-    if (latencies.count > 0) addSamples(sum.latencies, latencies)
-    sum.completed += completed
-    sum.failed += failed
-    sum.unsent += unsent
-  }
-}
-
 export class Steps<H extends Samples = RecordableHistogram> {
-  readonly counts: readonly PeriodCounts<H>[]
+  readonly counts: readonly StepCounts<H>[]
   private readonly stepMs: Millis
 
   private constructor(
@@ -43,7 +25,7 @@ export class Steps<H extends Samples = RecordableHistogram> {
     newSamples: () => H,
   ) {
     this.stepMs = durationMs / rates.length
-    this.counts = rates.map(() => newPeriodCounts(newSamples()))
+    this.counts = rates.map(() => ({ latencies: newSamples(), completed: 0, failed: 0, unsent: 0 }))
   }
 
   /** Returns undefined unless the rate has steps. */
@@ -59,12 +41,18 @@ export class Steps<H extends Samples = RecordableHistogram> {
   }
 
   /** Returns undefined during the warm-up and after the end. */
-  at(elapsedMs: Millis): PeriodCounts | undefined {
+  at(elapsedMs: Millis): StepCounts | undefined {
     return elapsedMs < 0 ? undefined : this.counts[Math.floor(elapsedMs / this.stepMs)]
   }
 
-  add(this: Steps, more: readonly PeriodCounts[]): void {
-    addPeriodCounts(this.counts, more)
+  add(this: Steps, more: readonly StepCounts[]): void {
+    for (const [at, { latencies, completed, failed, unsent }] of more.entries()) {
+      const sum = this.counts[at] as StepCounts<RecordableHistogram>
+      if (latencies.count > 0) addSamples(sum.latencies, latencies)
+      sum.completed += completed
+      sum.failed += failed
+      sum.unsent += unsent
+    }
   }
 
   /** Omits the steps that a run did not reach. */

@@ -1,19 +1,17 @@
 // Adds up the measurements of all clients into one row per second, and into totals for the whole run.
 
-import type { RecordableHistogram } from 'node:perf_hooks'
 import type { Millis } from '../../base/units.js'
 import type { PartResult } from './client-loop.js'
 import type { Part } from './client-settings.js'
 import type { EventPhases } from './event-phases.js'
+import { breakdownOf, coversPhase, judgeLevel } from './gates.js'
 import type { HistogramLog } from './histogram-log.js'
 import {
   addMeasured,
   distributionOf,
   type EncodedHistogram,
   histogramOfAll,
-  type Latencies,
   latenciesOf,
-  latenciesWithFailures,
   type Measured,
   newHistogram,
   newMeasured,
@@ -22,13 +20,8 @@ import {
 } from './measured.js'
 import type { OnRow } from './options.js'
 import { medianServiceTimesOf, outcomesOf, serviceTimesOf } from './outcomes.js'
-import type { LoadReport, Row } from './report.js'
-import {
-  judgeServiceLevel,
-  levelTypeOf,
-  type ServiceLevel,
-  type ServiceLevelResult,
-} from './service-level.js'
+import type { EventReport, Row } from './report.js'
+import type { ServiceLevel } from './service-level.js'
 import type { Steps } from './steps.js'
 import { busyMax, isLate } from './verdict.js'
 
@@ -109,19 +102,23 @@ export class Totals {
   }
 
   /** Returns the measured fields of a `LoadReport`. */
-  report(levels: readonly ServiceLevel[]) {
+  report(levels: readonly ServiceLevel[], events: readonly EventReport[] = []) {
     const { rows, sum } = this
-    const kinds = Object.entries(sum.latencies).map(([kind, histogram]) => [kind, latenciesOf(histogram)])
     const histogram = histogramOfAll(sum)
-    const all = latenciesOf(histogram)
     const failed = sum.failures?.count ?? 0
-    const operations = all.count + failed
+    const operations = histogram.count + failed
     const ms = rows.reduce((total, row) => total + row.ms, 0)
     const succeeded = rows.reduce((total, row) => total + row.latencies.count, 0)
     const seconds = ms / 1000
     const perSecond = ms === 0 ? 0 : succeeded / seconds
     const busy = ms === 0 ? 0 : rows.reduce((total, row) => total + row.busy * row.ms, 0) / ms
     const steps = this.steps?.report(rows)
+    const whole = { ...sum, unsent: this.unsent, perSecond, seconds }
+    const phases = this.phases?.report(events, ms)
+    const periodsOf = (level: ServiceLevel) =>
+      level.phase === undefined
+        ? [whole]
+        : (this.phases?.periods(ms) ?? []).filter((_, at) => phases?.[at] && coversPhase(level, phases[at]))
     const report = {
       seconds,
       operations,
@@ -130,8 +127,7 @@ export class Totals {
       failedByType: sum.failed,
       errors: sum.errors,
       errorExamples: sum.errorExamples,
-      latencies: { ...Object.fromEntries(kinds), all } as LoadReport['latencies'],
-      latenciesWithFailures: this.withFailures(histogram),
+      ...breakdownOf(whole),
       serviceTimes: serviceTimesOf(sum),
       outcomes: outcomesOf(sum),
       distribution: distributionOf(histogram),
@@ -140,8 +136,9 @@ export class Totals {
       unsent: this.unsent,
       queued: this.queued,
       versions: sum.versions,
-      payloads: sum.payloads,
-      originLoads: sum.payloads['fill'] === undefined ? undefined : sum.originLoads,
+      // A custom operation may also be named fill, but has no lookups.
+      originLoads:
+        'fill' in sum.latencies && Object.keys(sum.lookups).length > 0 ? sum.originLoads : undefined,
       wrong: sum.wrong,
       wrongExamples: sum.wrongExamples,
       processor: {
@@ -150,50 +147,11 @@ export class Totals {
       },
       rows,
       steps,
-      sla: levels.map((level) => this.judge(level, histogram, perSecond, seconds)),
+      phases,
+      sla: levels.map((level) => judgeLevel(level, periodsOf(level))),
     }
     const isSaturated = busy >= busyMax || steps?.some((step) => step.busy >= busyMax)
     return { ...report, generator: { busy, isBottleneck: isSaturated || isLate(report) } }
-  }
-
-  /** Unsent operations never got a type, so each type is charged a proportional share of them. */
-  private withFailures(all: RecordableHistogram): Record<string, Latencies> | undefined {
-    const { sum, unsent } = this
-    const failedOfAll = sum.failures?.count ?? 0
-    if (failedOfAll + unsent === 0) return undefined
-    const types = Object.keys({ ...sum.latencies, ...sum.failed }).map((type) => {
-      const [own, failed] = [sum.latencies[type] ?? newHistogram(), sum.failed[type] ?? 0]
-      const share = (own.count + failed) / (all.count + failedOfAll)
-      return [type, latenciesWithFailures(own, failed + Math.round(unsent * share))]
-    })
-    return { ...Object.fromEntries(types), all: latenciesWithFailures(all, failedOfAll + unsent) }
-  }
-
-  /**
-   * A service level for one operation type is checked against the operations of that type. Unsent operations
-   * never got a type, so each type is charged a proportional share of them.
-   */
-  private judge(
-    level: ServiceLevel,
-    all: RecordableHistogram,
-    perSecond: number,
-    seconds: number,
-  ): ServiceLevelResult {
-    const { sum, unsent } = this
-    const { kind } = level
-    const failedOfAll = sum.failures?.count ?? 0
-    const covers = ([row]: [string, unknown]) => kind === undefined || levelTypeOf(row) === kind
-    const own = newHistogram()
-    for (const [, histogram] of Object.entries(sum.latencies).filter(covers)) own.add(histogram)
-    const failedOfKind = Object.entries(sum.failed)
-      .filter(covers)
-      .reduce((total, [, count]) => total + count, 0)
-    const failed = kind === undefined ? failedOfAll : failedOfKind
-    const succeeded = own.count
-    const share = (succeeded + failed) / Math.max(1, all.count + failedOfAll)
-    const rate = (perSecond * succeeded) / Math.max(1, all.count)
-    const result = judgeServiceLevel(level, own, failed + Math.round(unsent * share), rate, seconds)
-    return share > 0 ? result : { ...result, undecided: 'the run had no such operation' }
   }
 
   private close(second: number, { measured, encoded, ms }: OpenSecond): void {

@@ -9,6 +9,7 @@ import { type Kind, kinds } from './measured.js'
 import { outageMsMax } from './outages.js'
 import { evictableKeys } from './preflight.js'
 import type { Check, LoadReport, ServerReport } from './report.js'
+import { describeResult } from './service-level.js'
 import { stealWarning } from './stolen-time.js'
 
 type Judgement = Pick<LoadReport, 'verdict' | 'problems' | 'warnings'>
@@ -92,14 +93,13 @@ function failuresOf(report: Evidence): string[] {
     if (problem !== undefined) problems.push(`the check "${name}" does not hold: ${problem}`)
   if (wrong > 0) problems.push(`${wrong} results were wrong: ${wrongExamples[0]}`)
   for (const { text, error } of events) if (error !== undefined) problems.push(`event "${text}": ${error}`)
-  const scope = outages.longestMs > 0 ? ', counting the outage,' : ''
-  for (const { text, holds, ms, perSecond, undecided } of sla) {
+  for (const result of sla) {
+    const { text, holds, metric, ms, perSecond, undecided } = result
     if (holds || undecided !== undefined) continue
-    const latency =
-      ms === Number.POSITIVE_INFINITY
-        ? 'too many requests failed'
-        : `the latency was ${ms.toFixed(3)} ms${scope}`
-    problems.push(`${text} is not met: ${latency} at ${Math.round(perSecond)} operations per second`)
+    const scope =
+      !report.arrivals && outages.longestMs > 0 && Number.isFinite(ms) ? ', counting the outage,' : ''
+    const rate = metric === 'throughput' ? '' : ` at ${Math.round(perSecond)} operations per second`
+    problems.push(`${text} is not met: ${describeResult(result)}${scope}${rate}`)
   }
   // An event of the holder interrupts all writes by design, so only a service level judges its length.
   const ofHolder = events.filter(({ type }) => type?.endsWith('-holder'))
@@ -164,7 +164,7 @@ function timeWarnings(report: Evidence): string[] {
     warnings.push(`the run is unfinished: it was stopped early, after ${inSeconds(seconds * 1000)}`)
   if (outages.longestMs > 0)
     warnings.push(`the target's longest outage lasted ${inSeconds(outages.longestMs)}`)
-  if (sla.length > 0 && arrivals === undefined)
+  if (sla.some(({ metric }) => metric === undefined) && arrivals === undefined)
     warnings.push(
       'a closed loop sends less while the target is slow, which makes an SLA easier to meet: set --rate',
     )
@@ -193,7 +193,8 @@ function serverWarnings(server: ServerReport): string[] {
   return warnings
 }
 
-function payloadWarnings({ payloads }: Evidence): string[] {
+function payloadWarnings({ payloads, calls }: Evidence): string[] {
+  if (calls !== undefined) return []
   return Object.entries(payloads).flatMap(([type, { hits, misses, records, recordsRequested }]) => {
     const mean = (total: number) => (total / (hits + misses)).toFixed(1)
     if (2 * records < recordsRequested)

@@ -131,3 +131,25 @@ describe.runIf(process.platform === 'linux')('a shared directory as the target',
     await application.bucket('orders').put('b', 2)
   })
 })
+
+test("a custom workload gets buckets of its own in an application's directory, and counts its hits", async () => {
+  const dir = temporary()
+  const application = await openApplication(dir)
+  const names = () => application.buckets().map(({ name }) => name)
+  const before = names()
+  for (const conflicts of ['siblings', 'last-write-wins']) {
+    const workload = {
+      async setup({ cluster }) {
+        const orders = cluster.bucket('orders', { conflicts })
+        expect(await orders.has('a')).toBe(false)
+        await orders.put('a', 2)
+      },
+      operations: {
+        find: async ({ cluster }) => ((await cluster.bucket('orders').has('a')) ? 'hit' : 'miss'),
+      },
+    }
+    const report = await runLoad({ target: urlOf(dir), workload, requests: 10, sla: ['find:hits>=100%'] })
+    expect(report).toMatchObject({ problems: [], hitRatio: 1 })
+  }
+  expect([names(), (await application.bucket('orders').get('a')).value]).toEqual([before, 1])
+})
