@@ -39,6 +39,8 @@ function reportOf(target: string, seconds: Record<string, number>[], late?: numb
     problems: [],
     warnings: [],
     events: [],
+    servers: [],
+    outages: {},
   }
   const loop = late === undefined ? {} : { arrivals: { rate: 3 }, lateness: { p50: late, p99: late } }
   return { ...totals.report([]), ...about, ...loop }
@@ -94,8 +96,6 @@ test("misses are compared without the origin's wait, which may vary by more than
   const lines = render([{ ...fast, originLoads: 5 }]).map(cellsOf)
   expect(lines).toContain('miss|5|2.05|2.05|2.05|2.05')
   expect(lines).toContain('miss - origin|5|-|-|0.0500|0.0500')
-  const older = { ...slow, outcomes: { ...slow.outcomes, miss: { serviceTime: { p50: 1.1 } } } }
-  expect(textOf(fast, older)).not.toContain('misses are')
 })
 
 test.each([
@@ -114,15 +114,15 @@ test.each([
   expect(differences).toMatchObject([{ metric: 'hit', exceedsNoise: expected }])
 })
 
-test('the compared figures depend on the kind of run, and on what an earlier version saved', () => {
+test('the compared figures depend on the kind of run', () => {
   const [a, b] = [reportOf('a', steady({ get: 1, put: 1 })), reportOf('b', steady({ get: 3 }))]
   expect(textOf(a, b)).toMatch(
     /throughput is 2.0 times as high on A .* median latency is 3.0 times as high on B/,
   )
   const searched = (report, rate: number) => ({ ...report, search: { rate } })
   expect(textOf(searched(a, 100), searched(b, 150))).toMatch(/SLA is 1.50 times as high on B .* cannot tell/)
-  const older = { ...redis, outcomes: undefined, serviceTimes: undefined }
-  expect(textOf(cache, older)).toMatch(/\): the p99 latency is 1.02 times as high on A/)
+  const other = reportOf('b', steady({ get: 20 }), 0.3)
+  expect(textOf(cache, other)).toMatch(/the p99 latency is 1.02 times as high on A/)
 })
 
 test.each([

@@ -20,7 +20,7 @@ function reportOf(target: string, ms: number, failed = 0, unsent = 0) {
   totals.add(0, 1_000, measured)
   totals.addResult({ micros: 0, unsent, queued: 0, lastSecond: 0 })
   const about = { target, workload: 'puts', verdict: 'passed', problems: [], warnings: [], events: [] }
-  return { ...totals.report([]), ...about }
+  return { ...totals.report([]), ...about, servers: [], outages: {} }
 }
 
 const cellsOf = (line: string) => line.trim().split(/ {2,}/).join('|')
@@ -80,10 +80,9 @@ test.each([
 
 test('the HTML comparison ranks failures too, also those of a run that was saved as JSON', () => {
   const saved = JSON.parse(JSON.stringify(reportOf('b', 1, 5)))
-  const older = { ...saved, latenciesWithFailures: undefined }
-  const text = renderHtml([reportOf('a', 2), saved, older], '').replace(/(<[^>]+>\s*)+/g, '|')
-  expect(text).toContain('|p99 latency (ms)|2.00|1.00|∞|0.50×|–|')
-  expect(text).toContain('|p99.9 latency (ms)|2.00|∞|∞|–|–|')
+  const text = renderHtml([reportOf('a', 2), saved], '').replace(/(<[^>]+>\s*)+/g, '|')
+  expect(text).toContain('|p99 latency (ms)|2.00|1.00|0.50×|')
+  expect(text).toContain('|p99.9 latency (ms)|2.00|∞|–|')
 })
 
 test.each([

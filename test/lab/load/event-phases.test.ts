@@ -52,7 +52,15 @@ function reportOf(
   totals.addResult({ micros: 0, unsent: 0, queued: 0, phases: own.counts })
   const about = { target: 'a', workload: 'puts', verdict: 'passed', problems: [], warnings: [] }
   const phases = sum.report(outcomes, runMs)
-  return { ...totals.report([]), ...about, arrivals: { rate: 1_000 }, events: outcomes, phases }
+  return {
+    ...totals.report([]),
+    ...about,
+    servers: [],
+    outages: {},
+    arrivals: { rate: 1_000 },
+    events: outcomes,
+    phases,
+  }
 }
 
 /** Every operation takes 2 ms, but none completes from 5 s to 5.5 s. */
