@@ -99,14 +99,14 @@ const metrics: readonly Metric[] = [
   ...outcomeMetrics('withoutOrigin', "service time without the origin's wait"),
   ...outcomeMetrics('latency', 'latency'),
   ['Operations per second', (report) => report.perSecond, perSecond],
-  ['p50 service time (ms)', ({ serviceTimes }) => serviceTimes?.all.p50 || undefined, preciseMilliseconds],
+  ['p50 service time (ms)', ({ serviceTimes }) => serviceTimes.all.p50 || undefined, preciseMilliseconds],
   latencyMetric('p50', 'p50'),
   latencyMetric('p99', 'p99'),
   latencyMetric('p99.9', 'p999'),
   latencyMetric('Maximum', 'max'),
   ['Failed operations', (report) => failedOrUnsent(report, 'all'), perSecond],
   ['Of those, never sent', ({ arrivals, unsent }) => (arrivals || unsent ? unsent : undefined), perSecond],
-  ['Longest outage (ms)', ({ outages }) => outages?.longestMs, perSecond],
+  ['Longest outage (ms)', ({ outages }) => outages.longestMs, perSecond],
   ['Hit ratio', ({ hitRatio }) => hitRatio, (share) => percent(share, 2)],
   ['Loads that reached the origin', ({ originLoads }) => originLoads, perSecond],
   ['Client CPU time per operation (µs)', ({ processor }) => processor.clients, (micros) => micros.toFixed(1)],
@@ -165,6 +165,8 @@ export function readReports(path: string): LoadReport[] {
     renderHtml(reports, '')
     return reports.map((report) => ({ ...report, target: `${report.target} (from ${path})` }))
   } catch {
-    throw new UsageError(`${path} is not the output of this version's ringspun load --json`)
+    throw new UsageError(
+      `${path} is not the output of ringspun load --json, or its version is too old: save a new run`,
+    )
   }
 }

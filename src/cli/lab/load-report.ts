@@ -105,7 +105,7 @@ function serviceTimeLines(reports: readonly LoadReport[]): string[] {
  */
 export function serviceTimeTable(report: LoadReport): Table {
   const { outcomes, latencies, serviceTimes, arrivals, originLoads } = report
-  const types = Object.keys((arrivals && serviceTimes) ?? {})
+  const types = arrivals === undefined ? [] : Object.keys(serviceTimes)
   const byType = types
     .filter((type) => type !== 'all')
     .map((type) => [type, { latency: latencies[type], serviceTime: serviceTimes[type] }] as const)
@@ -165,13 +165,9 @@ export function failuresNote(reports: readonly LoadReport[]): string[] {
     : ['An operation that failed or was never sent counts as infinitely slow (∞).']
 }
 
-/**
- * Returns the latencies of one operation type, in which failures are infinitely slow. A report that an
- * earlier version saved does not rank its failures, so all its latencies are infinite if it has any.
- */
+/** Returns the latencies of one operation type, in which failures are infinitely slow. */
 export function comparableLatencies(report: LoadReport, type: string): Latencies {
-  const { latencies, latenciesWithFailures, failed, unsent } = report
-  const found = failed + unsent === 0 ? latencies[type] : latenciesWithFailures?.[type]
+  const found = (report.latenciesWithFailures ?? report.latencies)[type]
   // JSON has null in place of infinity.
   const fields = latencyFields.map((field) => [field, found?.[field] ?? Number.POSITIVE_INFINITY])
   return { count: found?.count ?? 0, ...Object.fromEntries(fields) }
@@ -179,12 +175,7 @@ export function comparableLatencies(report: LoadReport, type: string): Latencies
 
 /** Counts the operations of one type that failed or were never sent. Every summary shows this figure. */
 export function failedOrUnsent(report: LoadReport, type: string): number {
-  const { failed, unsent, failedByType, latencies } = report
-  if (type === 'all') return failed + unsent
-  return Math.max(
-    failedByType[type] ?? 0,
-    comparableLatencies(report, type).count - (latencies[type]?.count ?? 0),
-  )
+  return comparableLatencies(report, type).count - (report.latencies[type]?.count ?? 0)
 }
 
 /** Breaks a long list of settings between two of its items. */
@@ -272,8 +263,8 @@ export function operationTable(report: LoadReport, countsFailures = false): Tabl
   }
 }
 
-/** Shows the means per operation. A report that an earlier version saved has no payloads. */
-export function payloadTable({ payloads = {}, latencies, perSecond: rate }: LoadReport): Table {
+/** Shows the means per operation. */
+export function payloadTable({ payloads, latencies, perSecond: rate }: LoadReport): Table {
   const rows = Object.entries(latencies).flatMap(([type, { count }]) => {
     if (payloads[type] === undefined) return []
     const { hits, misses, records, bytesRead, bytesWritten } = payloads[type]
@@ -306,9 +297,9 @@ function serverLines(server: ServerReport): string[] {
   ]
 }
 
-/** Says what was tested, and how. A report that an earlier version saved lacks some of the fields. */
+/** Says what was tested, and how. */
 export function settingLines(report: LoadReport): string[] {
-  const { target, targetDescription = target, workload, seconds, threads, keys, seed, arrivals } = report
+  const { targetDescription, workload, seconds, threads, keys, seed, arrivals } = report
   const run = {
     workload,
     seconds: Number(seconds.toFixed(2)),
@@ -334,7 +325,7 @@ export function settingLines(report: LoadReport): string[] {
   ]
 }
 
-export function targetLines({ servers = [], connections, pipeline, keysKept, prefix }: LoadReport): string[] {
+export function targetLines({ servers, connections, pipeline, keysKept, prefix }: LoadReport): string[] {
   const lines = servers.flatMap(serverLines)
   const depth = pipeline === undefined ? '' : `; pipeline depth: ${pipeline}`
   if (connections !== undefined) lines.push(`connections per thread and server: ${connections}${depth}`)

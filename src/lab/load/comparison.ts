@@ -38,7 +38,7 @@ const quorums: Difference = (a, b) => {
   const [other, own] = [a, b].map(
     ({ bucket }) => bucket && [bucket.n, bucket.r, bucket.w, bucket.dw].join(', '),
   )
-  if (!other || !own || other === own || !(a.servers?.length || b.servers?.length)) return undefined
+  if (!other || !own || other === own || !(a.servers.length || b.servers.length)) return undefined
   return `the targets differ in their quorums: (n, r, w, dw) is (${own}) here, and (${other}) on ${a.target}`
 }
 
@@ -48,7 +48,7 @@ const memoryFactorMax = 1.1
 /** Unequal memory matters only once a target has evicted. */
 const memory: Difference = (a, b) => {
   const cache = a.cache ?? b.cache
-  const { servers = [], target } = a.cache === undefined ? a : b
+  const { servers, target } = a.cache === undefined ? a : b
   if (cache === undefined || servers.length === 0 || ![cache, ...servers].some(({ evictions }) => evictions))
     return undefined
   let free = 0

@@ -37,10 +37,9 @@ interface Meter {
   ofSecond(row: Row): number | undefined
 }
 
-/** A report that an earlier version saved has no service times. */
 const outcomeMeter = (outcome: Outcome): Meter => ({
   ofRun: (report) => report.outcomes?.[outcome].serviceTime.p50,
-  ofSecond: (row) => row.medianServiceTimes?.[outcome],
+  ofSecond: (row) => row.medianServiceTimes[outcome],
 })
 
 /** Failed and unsent operations count as infinitely slow, which JSON saves as null. */
@@ -54,15 +53,15 @@ const meters: Readonly<Record<Metric, Meter>> = {
   // The origin's wait is the same for every target, but its timer varies by more than a whole miss takes.
   miss: {
     ofRun: (report) => report.outcomes?.miss.withoutOrigin?.p50,
-    ofSecond: (row) => row.medianServiceTimes?.missWithoutOrigin,
+    ofSecond: (row) => row.medianServiceTimes.missWithoutOrigin,
   },
   write: outcomeMeter('write'),
   throughput: { ofRun: (report) => report.perSecond, ofSecond: (row) => row.perSecond },
   medianLatency: latencyMeter('p50'),
   p99Latency: latencyMeter('p99'),
   medianServiceTime: {
-    ofRun: (report) => report.serviceTimes?.all.p50,
-    ofSecond: (row) => row.medianServiceTimes?.all,
+    ofRun: (report) => report.serviceTimes.all.p50,
+    ofSecond: (row) => row.medianServiceTimes.all,
   },
   highestRate: { ofRun: (report) => report.search?.rate, ofSecond: () => undefined },
 }
