@@ -1,5 +1,5 @@
 // Reads a text file or stream as chunks of UTF-8, whether it is plain or compressed, and whether it is
-// encoded as UTF-8, as UTF-16 or in an encoding that the user names.
+// encoded as its byte order mark says, as the user says, or as UTF-8. The encoding is never guessed.
 //
 // Invariant: no byte is replaced. Invalid UTF-8 is passed on, so that the parser can report its line; invalid
 // bytes in any other encoding fail the read.
@@ -24,6 +24,10 @@ const unreadable: readonly (readonly [magic: string, reason: string])[] = [
   ['fd377a58', 'is compressed with xz: unpack it, or use gzip'],
 ]
 
+const byteOrderMarks = Object.entries({ efbbbf: 'utf-8', fffe: 'utf-16le', feff: 'utf-16be' })
+const notUtf8 =
+  'is not UTF-8 text, because it contains a zero byte: save it as UTF-8, or name its encoding, such as utf-16le'
+
 const magicBytes = 4
 const chunkBytes = 256 * 1024
 
@@ -36,9 +40,10 @@ export async function* readText(
   const given = encoding === undefined ? 'utf-8' : canonicalEncoding(encoding)
   try {
     const { head, all } = await peek(await decompressed(source, fault), magicBytes)
-    const label = detectEncoding(head) ?? given
+    const label = markedEncoding(head) ?? given
     if (label === 'utf-8') {
-      let skipped = head.toString('hex', 0, 3) === 'efbbbf' ? 3 : 0
+      if (head.subarray(0, 2).includes(0)) throw fault(undefined, notUtf8)
+      let skipped = markedEncoding(head) === undefined ? 0 : 3
       for await (const bytes of all) {
         yield bytes.subarray(skipped)
         skipped = 0
@@ -125,11 +130,11 @@ function canonicalEncoding(encoding: string): string {
   }
 }
 
-/** UTF-16 is recognized by its byte order mark, or by the zero byte of a leading Latin letter. */
-export function detectEncoding(bytes: Buffer): string | undefined {
-  const [first, second] = bytes
-  if (first === 0xef && second === 0xbb && bytes[2] === 0xbf) return 'utf-8'
-  if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'utf-16le'
-  if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0)) return 'utf-16be'
-  return undefined
+function markedEncoding(bytes: Buffer): string | undefined {
+  return byteOrderMarks.find(([mark]) => bytes.toString('hex', 0, 3).startsWith(mark))?.[1]
+}
+
+/** Decodes a whole file by its byte order mark, and otherwise as UTF-8. Invalid bytes become U+FFFD. */
+export function decodeText(bytes: Buffer): string {
+  return new TextDecoder(markedEncoding(bytes)).decode(bytes)
 }

@@ -5,6 +5,7 @@
 
 import { closeSync, openSync, readSync } from 'node:fs'
 import { RingspunError } from '../../base/errors.js'
+import { decodeText } from '../../tables/text.js'
 
 const fileBytesMax = 1024 * 1024
 /** The current password, and the next one while clients switch to it. */
@@ -38,12 +39,8 @@ function readBytes(path: string): Buffer {
   return bytes.subarray(0, length)
 }
 
-/** Decodes UTF-8, or UTF-16 with a byte order mark, as PowerShell writes it. Invalid bytes become U+FFFD. */
 export function textIn(path: string): string {
-  const bytes = readBytes(path)
-  const mark = bytes.length >= 2 && bytes.length % 2 === 0 ? bytes.readUInt16BE(0) : 0
-  if (mark === 0xfeff) bytes.swap16()
-  return bytes.toString(mark === 0xfeff || mark === 0xfffe ? 'utf16le' : 'utf8').replace(/^\ufeff/, '')
+  return decodeText(readBytes(path))
 }
 
 /** Returns one or two passwords, one per line. Blank lines and comments are skipped. */

@@ -71,7 +71,7 @@ const fileOptions: readonly Option[] = [
     name: 'encoding',
     value: 'NAME',
     help: 'text encoding, such as windows-1252',
-    default: 'UTF-8 or UTF-16',
+    default: 'by the byte order mark, or UTF-8',
   },
 ]
 

@@ -7,6 +7,7 @@ import { printable } from '../../base/printable.js'
 import { outcomes } from '../../lab/load/outcomes.js'
 import type { LoadReport, Outcome, OutcomeTimes } from '../../lab/load/report.js'
 import { escaped, htmlPage, htmlTable, picture } from '../../monitor/charts/html.js'
+import { decodeText } from '../../tables/text.js'
 import { UsageError } from '../terminal/arguments.js'
 import { conclusionsOf, hasFewFailures } from './load-conclusion.js'
 import { letterOf } from './load-labels.js'
@@ -155,7 +156,7 @@ function details(report: LoadReport, isComparison: boolean): string {
 export function readReports(path: string): LoadReport[] {
   let json: string
   try {
-    json = readFileSync(path, 'utf8')
+    json = decodeText(readFileSync(path))
   } catch (error) {
     throw new UsageError(`cannot read the run to compare with: ${(error as Error).message}`)
   }

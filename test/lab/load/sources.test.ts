@@ -33,10 +33,11 @@ describe('a YCSB file', () => {
     expect(settingsOf({ workload: `${workload}:exponential.frac=0.5,recordcount=8` }).keys).toBe(8)
   })
 
-  it('may be encoded in UTF-16, with or without a byte order mark', () => {
+  it('may be encoded in UTF-16, but only with a byte order mark', () => {
     const wide = (mark: string) => Buffer.from(`${mark}recordcount=50\r\n`, 'utf16le')
-    for (const bytes of [wide('\ufeff'), wide('\ufeff').swap16(), wide('')])
+    for (const bytes of [wide('\ufeff'), wide('\ufeff').swap16()])
       expect(settingsOf({ workload: fileOf(bytes) }).keys).toBe(50)
+    expect(() => settingsOf({ workload: fileOf(wide('')) })).toThrow('save it as UTF-8')
   })
 
   it('may name the core workload as go-ycsb does', () => {

@@ -51,7 +51,7 @@ describe('a trace with one key per line', () => {
     expect(await keysOf(text.replaceAll('\n', '\r'))).toEqual(keys)
     expect(await keysOf(`\ufeff${text}`)).toEqual(keys)
     expect(await keysOf(Buffer.from(`\ufeff${text}`, 'utf16le'))).toEqual(keys)
-    expect(await keysOf(Buffer.from(text, 'utf16le'))).toEqual(keys)
+    expect(await keysOf(Buffer.from(text, 'utf16le'), { encoding: 'utf-16le' })).toEqual(keys)
     expect(await keysOf(Buffer.from(`\ufeff${text}`, 'utf16le').swap16())).toEqual(keys)
     expect(await keysOf(Buffer.from(text, 'latin1'), { encoding: 'windows-1252' })).toEqual(keys)
   })

@@ -12,7 +12,11 @@ export const formatParameters = {
   separator: choice('auto', Object.keys(separators) as (keyof typeof separators)[], 'column separator'),
   header: integer(-1, -1, 1000, 'line of the header; 0: none, -1: detected'),
   quotes: choice('auto', ['auto', ...quotings], 'quoting of cells'),
-  encoding: text('', 'the name of an encoding', 'encoding of the file, if it is neither UTF-8 nor UTF-16'),
+  encoding: text(
+    '',
+    'the name of an encoding',
+    'encoding of the file, unless it is UTF-8 or has a byte order mark',
+  ),
 }
 
 export function formatOf(

@@ -16,7 +16,7 @@ import { isSkipped, readCount, readRequest, type TraceOperation, type TraceReque
 export interface TraceOptions extends LayoutOptions {
   /** The column names, such as `time.key.size`. If unset, read from the header or inferred from the data. */
   readonly columns?: string | undefined
-  /** The text encoding. If undefined, it is UTF-8 or UTF-16. */
+  /** The encoding of a file without a byte order mark. The default is UTF-8. */
   readonly encoding?: string | undefined
   /** The maximum number of requests to read, over all clients. */
   readonly requestsMax: number

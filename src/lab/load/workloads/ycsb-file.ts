@@ -7,7 +7,7 @@ import { readFileSync, statSync } from 'node:fs'
 import { limits } from '../../../base/limits.js'
 import type { Random } from '../../../base/random.js'
 import { attempt } from '../../../base/system/attempt.js'
-import { detectEncoding } from '../../../tables/text.js'
+import { decodeText } from '../../../tables/text.js'
 import { perSecondMax } from '../arrivals.js'
 import { type Draw, uniform, zipf } from '../draws.js'
 import { optionError } from '../option-error.js'
@@ -106,7 +106,10 @@ function textOf(path: string): string {
   const stats = attempt(() => statSync(path))
   if (!stats?.isFile() || stats.size > fileBytesMax) return ''
   const bytes = attempt(() => readFileSync(path))
-  return bytes === undefined ? '' : new TextDecoder(detectEncoding(bytes)).decode(bytes)
+  const text = bytes === undefined ? '' : decodeText(bytes)
+  if (text.includes('\0'))
+    throw optionError('workload', `${path} contains a zero byte: save it as UTF-8 text`)
+  return text
 }
 
 /** A name is followed by `=`, `:` or a space. A backslash at the end of a line continues that line. */
