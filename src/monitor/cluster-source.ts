@@ -195,7 +195,7 @@ function requestTiles(
   writeMs: number | null | undefined,
 ): Tile[] {
   const calls = sum(caches.map(callsOf))
-  const hitRate = percent(sum(caches.map(hitsOf)) / calls, 1)
+  const hitRate = percent(sum(caches.map(hitsOf)) / calls)
   const about = 'of successes in the last 5 seconds'
   return [
     calls > 0 && { label: 'Cache hit rate', value: hitRate, about: 'since startup' },
@@ -234,7 +234,7 @@ function homeTiles({
     },
     {
       label: 'Replication lag',
-      value: behindMs === 0 ? '0 ms' : duration(behindMs),
+      value: duration(behindMs),
       about: pendingEntries > 0 ? `entries to download: ${count(pendingEntries)}` : 'behind the home',
       isAlarming: !connected,
     },

@@ -41,7 +41,7 @@ const totalCell = (values: Values): string => (values.includes(undefined) ? '–
 /** Shows the share of the first `parts` values in all values. */
 function shareCell(parts: number): (values: Values) => string {
   return (values) =>
-    totalOf(values) === 0 ? '–' : percent(totalOf(values.slice(0, parts)) / totalOf(values), 1)
+    totalOf(values) === 0 ? '–' : percent(totalOf(values.slice(0, parts)) / totalOf(values))
 }
 
 function total<S>(title: string, ...figures: Figure<S>[]): Column<S> {

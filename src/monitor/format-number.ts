@@ -1,20 +1,34 @@
-// Formats numbers for people, with about three digits and a suitable unit.
+// Formats numbers for people, with a suitable unit. The dashboard and the command line share it.
 
 export function count(value: number): string {
   if (value >= 100 || Number.isInteger(value)) return Math.round(value).toLocaleString('en')
   return value.toLocaleString('en', { maximumFractionDigits: value >= 10 ? 0 : 1 })
 }
 
-export function duration(ms: number | null | undefined): string {
+/** Below a minute, `digits` is the minimum number of significant digits. */
+export function duration(ms: number | null | undefined, digits = 2): string {
   if (ms === null || ms === undefined) return '–'
-  if (ms < 1) return `${Number((ms * 1000).toPrecision(2))} µs`
-  return ms < 1000 ? `${Number(ms.toPrecision(2))} ms` : `${Number((ms / 1000).toPrecision(2))} s`
+  const short = (value: number) => (value >= 10 ** digits ? Math.round(value) : significant(value, digits))
+  if (ms > 0 && ms < 0.9995) return `${short(ms * 1000)} µs`
+  if (ms < 999.5) return `${short(ms)} ms`
+  const seconds = Math.round(ms / 1000)
+  if (seconds < 60) return `${short(ms / 1000)} s`
+  if (seconds < 3600) return `${Math.floor(seconds / 60)} min ${seconds % 60} s`
+  return `${Math.floor(seconds / 3600)} h ${Math.floor((seconds % 3600) / 60)} min`
 }
 
-/** Rounds down, so that only a share of exactly 1 shows as 100 %. */
-export function percent(share: number, digits = 3): string {
-  const unit = 10 ** digits
-  return `${(Math.floor(share * 100 * unit) / unit).toLocaleString('en', { maximumFractionDigits: digits })} %`
+/**
+ * Without `decimals`, a percentage has two significant digits, and above 99 % enough to tell it from 100 %.
+ */
+export function percent(share: number, decimals?: number): string {
+  const value = 100 * share
+  if (decimals !== undefined) return `${value.toFixed(decimals)} %`
+  if (value <= 99 || value >= 100) return `${significant(value, value < 100 ? 2 : 3)} %`
+  return `${significant(100 - significant(100 - value, 2), 12)} %`
+}
+
+function significant(value: number, digits: number): number {
+  return Number(value.toPrecision(digits))
 }
 
 export function bytes(value: number): string {

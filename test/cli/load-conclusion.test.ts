@@ -81,7 +81,7 @@ test("a comparison ends with the ratios of the service times, which the generato
   const last = lines.slice(lines.lastIndexOf('') + 1)
   expect(last.join(' ')).toBe(
     'A (cache:) against B (redis:): by median service time, hits are 12 times as fast on A (10.2 µs against 122 µs), ' +
-      "misses are 1.02 times as fast on B (20.0 ms against 20.4 ms, without the origin's wait), and writes are 2.0 times as fast on B (200 µs against 400 µs). " +
+      "misses are 1.02 times as fast on B (20 ms against 20.4 ms, without the origin's wait), and writes are 2.0 times as fast on B (200 µs against 400 µs). " +
       'The differences in hits and writes exceed the noise; the difference in misses is within the noise.',
   )
   for (const line of last) expect(line.length).toBeLessThanOrEqual(100)
@@ -92,7 +92,7 @@ test("a comparison ends with the ratios of the service times, which the generato
 test("misses are compared without the origin's wait, which may vary by more than they take", () => {
   const fast = reportOf('a', steady({ miss: 2.05 }), undefined, 2)
   const slow = reportOf('b', steady({ miss: 1.1 }), undefined, 1)
-  expect(textOf(fast, slow)).toMatch(/misses are 2.0 times as fast on A \(50.0 µs against 100 µs.* exceeds/)
+  expect(textOf(fast, slow)).toMatch(/misses are 2.0 times as fast on A \(50 µs against 100 µs.* exceeds/)
   const lines = render([{ ...fast, originLoads: 5 }]).map(cellsOf)
   expect(lines).toContain('miss|5|2.05|2.05|2.05|2.05')
   expect(lines).toContain('miss - origin|5|-|-|0.0500|0.0500')

@@ -41,7 +41,7 @@ describe('the report', () => {
       '',
       "    cluster.bucket('NAME', { conflicts: 'last-write-wins', n: 3, r: 2, w: 2, dw: 1 })",
       '',
-      '- Latency: p99.9 is 0.2 ms for reads and 7 ms for writes. Your target is 10 ms.',
+      '- Latency: p99.9 is 200 µs for reads and 7 ms for writes. Your target is 10 ms.',
       '- Staleness: no read misses an acknowledged write, because r + w > n.',
       '- Availability: reads succeed with 1 node down, writes with 2 nodes down.',
       '- Durability: an acknowledged write survives kill -9 and a power failure.',
@@ -58,7 +58,7 @@ describe('the report', () => {
 
   it('shows the forecast and measured shares of stale reads side by side', () => {
     expect(printed({ survive: 1 }, [check(1, 15)])).toMatch(
-      /3 +1 +2 +1 +0\.1 ms +1\.2 % +1\.5 % +1 % to 2 % +1,000/,
+      /3 +1 +2 +1 +100 µs +1\.2 % +1\.5 % +1 % to 2 % +1,000/,
     )
   })
 

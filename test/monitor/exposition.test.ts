@@ -70,7 +70,17 @@ test.each([
 
 test('numbers are rounded and given a suitable unit', () => {
   expect([0, 0.25, 12.4, 1234.5].map(count)).toEqual(['0', '0.3', '12', '1,235'])
-  expect([undefined, 0.0012, 3.456, 1500].map(duration)).toEqual(['–', '1.2 µs', '3.5 ms', '1.5 s'])
-  expect([1, 0.999999, 0.5].map((share) => percent(share))).toEqual(['100 %', '99.999 %', '50 %'])
+  expect(
+    [undefined, 0, 0.0012, 3.456, 123.4, 999.7, 1500, 59_700, 7_260_000].map((ms) => duration(ms)),
+  ).toEqual(['–', '0 ms', '1.2 µs', '3.5 ms', '123 ms', '1 s', '1.5 s', '1 min 0 s', '2 h 1 min'])
+  expect([1, 0.999999, 0.9994, 0.29, 0.00013, 0].map((share) => percent(share))).toEqual([
+    '100 %',
+    '99.9999 %',
+    '99.94 %',
+    '29 %',
+    '0.013 %',
+    '0 %',
+  ])
+  expect([percent(0.5, 1), percent(0.126, 0), duration(20.44, 3)]).toEqual(['50.0 %', '13 %', '20.4 ms'])
   expect([999, 1000, 3 * 2 ** 30].map(bytes)).toEqual(['999 B', '0.977 KiB', '3 GiB'])
 })

@@ -1,10 +1,11 @@
 // `ringspun verify` compares all replicas. `ringspun repair` also repairs the replicas that differ.
 
 import type { Comparison, NodeStatus } from '../../client/api/reports.js'
+import { bytes, duration } from '../../monitor/format-number.js'
 import { sendCommand, serverOf, serverOptions, showReport } from '../connect/send-command.js'
 import { type Option, optionLines, readArguments } from '../terminal/arguments.js'
 import { print, printJson } from '../terminal/output.js'
-import { bytes, duration, table } from '../terminal/table.js'
+import { table } from '../terminal/table.js'
 
 interface ComparisonReport extends Omit<Comparison, 'lost' | 'keys'> {
   /** Missing if the server runs an earlier release. */

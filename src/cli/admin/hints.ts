@@ -2,10 +2,11 @@
 
 import { limits } from '../../base/limits.js'
 import type { HintReport } from '../../client/api/reports.js'
+import { bytes, duration } from '../../monitor/format-number.js'
 import { sendCommand, sendExpectingOk, serverOf, serverOptions } from '../connect/send-command.js'
 import { integerOption, type Option, optionLines, readArguments, UsageError } from '../terminal/arguments.js'
 import { print, printJson } from '../terminal/output.js'
-import { bytes, duration, tableOf } from '../terminal/table.js'
+import { tableOf } from '../terminal/table.js'
 
 const options: readonly Option[] = [
   { name: 'pause', value: 'NODE', help: 'pause the delivery of hints to this node' },

@@ -2,9 +2,10 @@
 
 import { limits } from '../../base/limits.js'
 import type { ChangeReport, Plan } from '../../client/api/reports.js'
+import { bytes, duration } from '../../monitor/format-number.js'
 import { serverOptions, showReport } from '../connect/send-command.js'
 import { integerOption, type Option, optionLines, readArguments, UsageError } from '../terminal/arguments.js'
-import { bytes, duration, table, tableOf } from '../terminal/table.js'
+import { table, tableOf } from '../terminal/table.js'
 
 const planOptions: readonly Option[] = [
   {

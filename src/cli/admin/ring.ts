@@ -2,9 +2,10 @@
 
 import type { NodeStatus, RingReport } from '../../client/api/reports.js'
 import { shownState } from '../../client/operator/shown-state.js'
+import { bytes } from '../../monitor/format-number.js'
 import { serverOptions, showReport } from '../connect/send-command.js'
 import { type Option, optionLines, readArguments } from '../terminal/arguments.js'
-import { bytes, type Columns, table, tableOf } from '../terminal/table.js'
+import { type Columns, table, tableOf } from '../terminal/table.js'
 
 const ringOptions: readonly Option[] = [
   { name: 'partitions', help: 'list the nodes of every partition' },

@@ -6,6 +6,7 @@ import { printable } from '../../base/printable.js'
 import { liveSiblings } from '../../core/versions/read.js'
 import { lineOf } from '../../import-export/format-entry.js'
 import { checkStoredBucket } from '../../import-export/import-lines.js'
+import { duration } from '../../monitor/format-number.js'
 import { writeAtomically } from '../../storage/atomic-file.js'
 import { type BackupHead, type BackupRow, headOf, rowsIn } from '../../storage/backup/contents.js'
 import { type Frame, FrameReader, jsonOf } from '../../storage/backup/frames.js'
@@ -21,7 +22,7 @@ import {
 } from '../recovery/backup-file.js'
 import { type Option, optionLines, readWithBucket, UsageError } from '../terminal/arguments.js'
 import { print, printError } from '../terminal/output.js'
-import { duration, plural } from '../terminal/table.js'
+import { plural } from '../terminal/table.js'
 
 const options: readonly Option[] = [
   { name: 'backup', value: 'FILE', help: 'read the bucket from this backup instead of a cluster' },

@@ -6,8 +6,9 @@
 import { describe } from '../../client/arguments/keys.js'
 import type { ImportReport } from '../../import-export/import-lines.js'
 import type { ImportSource } from '../../import-export/source.js'
+import { duration } from '../../monitor/format-number.js'
 import { print, printError, printJson } from '../terminal/output.js'
-import { duration, plural } from '../terminal/table.js'
+import { plural } from '../terminal/table.js'
 
 /** A valid record. */
 export interface CheckedLine {

@@ -7,6 +7,7 @@ import { cacheBucketPrefix } from '../../base/internal-key.js'
 import { describe } from '../../client/arguments/keys.js'
 import { textJson } from '../../import-export/format-entry.js'
 import { fromJson } from '../../import-export/json-values.js'
+import { bytes } from '../../monitor/format-number.js'
 import type { BucketList, BucketSummary, KeyContents, KeyListPage } from '../../server/commands/inspect.js'
 import { connectionOptions, type DataConnection, openDataConnection } from '../connect/data-connection.js'
 import {
@@ -19,7 +20,7 @@ import {
   UsageError,
 } from '../terminal/arguments.js'
 import { print, printError, printJson } from '../terminal/output.js'
-import { bytes, plural, table } from '../terminal/table.js'
+import { plural, table } from '../terminal/table.js'
 
 const keysDefault = 1000
 /** The keys are sorted in memory. */

@@ -7,8 +7,9 @@
 import { type Difference, differencesOf, type Metric, pairedSecondsMin } from '../../lab/load/differences.js'
 import { outcomes } from '../../lab/load/outcomes.js'
 import type { LoadReport } from '../../lab/load/report.js'
+import { duration, percent } from '../../monitor/format-number.js'
 import { letterOf } from './load-labels.js'
-import { milliseconds, percent, perSecond } from './load-progress.js'
+import { perSecond } from './load-progress.js'
 
 export interface Conclusion {
   /** The positions of the two runs among the reports. */
@@ -77,7 +78,7 @@ function describe(difference: Difference, pair: Pair): string {
   const [verb, quality] = isOutcome(difference) ? ['are', 'fast'] : ['is', 'high']
   const [named, other] = ratio > 1 === isOutcome(difference) ? ([0, 1] as const) : ([1, 0] as const)
   const isRate = metric === 'throughput' || metric === 'highestRate'
-  const format = isRate ? perSecond : timeOf
+  const format = isRate ? perSecond : (ms: number) => duration(ms, 3)
   const figures = `${format(values[named])} against ${format(values[other])}${isRate ? ' per second' : ''}`
   const factor = factorOf(Math.max(ratio, 1 / ratio))
   const relation =
@@ -88,10 +89,6 @@ function describe(difference: Difference, pair: Pair): string {
 
 function factorOf(factor: number): string {
   return factor >= 9.95 ? perSecond(factor) : factor.toFixed(factor >= 1.995 ? 1 : 2)
-}
-
-function timeOf(ms: number): string {
-  return ms < 1 ? `${milliseconds(1000 * ms)} µs` : `${milliseconds(ms)} ms`
 }
 
 function describeNoise(differences: readonly Difference[]): string {

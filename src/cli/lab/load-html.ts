@@ -7,13 +7,14 @@ import { printable } from '../../base/printable.js'
 import { outcomes } from '../../lab/load/outcomes.js'
 import type { LoadReport, Outcome, OutcomeTimes } from '../../lab/load/report.js'
 import { escaped, htmlPage, htmlTable, picture } from '../../monitor/charts/html.js'
+import { percent } from '../../monitor/format-number.js'
 import { decodeText } from '../../tables/text.js'
 import { UsageError } from '../terminal/arguments.js'
 import { conclusionsOf, hasFewFailures } from './load-conclusion.js'
 import { letterOf } from './load-labels.js'
 import { phaseAnswers, phaseTable } from './load-phases.js'
 import { eventsOf, plotsOf } from './load-plots.js'
-import { latencyCell, percent, perSecond, preciseMilliseconds } from './load-progress.js'
+import { latencyCell, perSecond, preciseMilliseconds } from './load-progress.js'
 import {
   comparableLatencies,
   failedOrUnsent,

@@ -4,9 +4,9 @@
 import type { ClientSettings } from '../../lab/load/client-settings.js'
 import type { Phase } from '../../lab/load/options.js'
 import type { Row } from '../../lab/load/report.js'
+import { duration } from '../../monitor/format-number.js'
 import { withoutCredentials } from '../../redis-client/address.js'
 import { canShowProgress, clearProgress, printError, showProgress } from '../terminal/output.js'
-import { duration } from '../terminal/table.js'
 
 /** Formats milliseconds with about three digits. */
 export function milliseconds(ms: number): string {
@@ -31,10 +31,6 @@ export function measuredCell(ms: number): string {
 
 export function perSecond(rate: number): string {
   return Math.round(rate).toLocaleString('en-US')
-}
-
-export function percent(share: number, digits: number): string {
-  return `${(100 * share).toFixed(digits)} %`
 }
 
 export class LoadProgress {

@@ -6,19 +6,13 @@ import { persistenceTexts } from '../../lab/load/comparison.js'
 import type { Latencies } from '../../lab/load/measured.js'
 import type { Check, EventReport, LoadReport, ServerReport, Step, Verdict } from '../../lab/load/report.js'
 import { describeResult } from '../../lab/load/service-level.js'
+import { bytes, percent } from '../../monitor/format-number.js'
 import { foldText } from '../terminal/fit.js'
-import { bytes, table } from '../terminal/table.js'
+import { table } from '../terminal/table.js'
 import { conclusionsOf } from './load-conclusion.js'
 import { labelsOf, letterOf } from './load-labels.js'
 import { actionOf, phaseAnswers, phaseTable } from './load-phases.js'
-import {
-  latencyCell,
-  measuredCell,
-  milliseconds,
-  percent,
-  perSecond,
-  preciseMilliseconds,
-} from './load-progress.js'
+import { latencyCell, measuredCell, milliseconds, perSecond, preciseMilliseconds } from './load-progress.js'
 
 const lineWidth = 100
 const separator = ' · '

@@ -12,6 +12,7 @@ import { lessons } from '../../lab/paper/lessons.js'
 import { describeRun, renderPage } from '../../lab/paper/page.js'
 import { pictures } from '../../lab/paper/pictures.js'
 import { type PaperReport, runLessons } from '../../lab/paper/run-lessons.js'
+import { duration } from '../../monitor/format-number.js'
 import {
   type Arguments,
   integerOption,
@@ -29,7 +30,7 @@ import {
   showProgress,
 } from '../terminal/output.js'
 import { onStopSignal } from '../terminal/signals.js'
-import { duration, table } from '../terminal/table.js'
+import { table } from '../terminal/table.js'
 import { checkWritable, describeMachine } from './report-file.js'
 import { exitInterrupted, removeScratch } from './scratch-directory.js'
 

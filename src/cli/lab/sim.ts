@@ -6,6 +6,7 @@ import { startThreads } from '../../lab/load/thread-pool.js'
 import { planOf } from '../../lab/sim/plan.js'
 import { runPlan } from '../../lab/sim/run.js'
 import { commandOf, indexesOf, shrink } from '../../lab/sim/shrink.js'
+import { duration } from '../../monitor/format-number.js'
 import {
   type Arguments,
   integerOption,
@@ -15,7 +16,7 @@ import {
   UsageError,
 } from '../terminal/arguments.js'
 import { canShowProgress, clearProgress, print, printJson, showProgress } from '../terminal/output.js'
-import { duration, table } from '../terminal/table.js'
+import { table } from '../terminal/table.js'
 import type { Outcome, SeedResult, SeedsTask } from './sim-worker.js'
 
 export const options: readonly Option[] = [

@@ -16,6 +16,7 @@ import type { ForecastCheck } from '../../lab/tune/forecast.js'
 import type { MatrixRow, QuorumMatrix } from '../../lab/tune/matrix.js'
 import { isStrict, type Setting } from '../../lab/tune/settings.js'
 import { brokenIn, type TuneReport } from '../../lab/tune/tune.js'
+import { duration, percent } from '../../monitor/format-number.js'
 import { table } from '../terminal/table.js'
 
 interface Disk {
@@ -57,7 +58,7 @@ export function renderReport(report: TuneReport, targets: Targets, disk: Disk): 
     '',
     'Where the intervals of two settings overlap, it is undecided which has the lower p99.9.',
     `Measured: ${counts}, four at a time, on ${count(nodes, 'node')} and ${count(cores, 'core')}, in ${disk.dir}. "~" is predicted.`,
-    `One-way delay: a put takes ${time(matrix.oneWay.write.p50)} to reach a replica, and its acknowledgement ${time(matrix.oneWay.acknowledge.p50)} to return. Reads need no messages.`,
+    `One-way delay: a put takes ${duration(matrix.oneWay.write.p50)} to reach a replica, and its acknowledgement ${duration(matrix.oneWay.acknowledge.p50)} to return. Reads need no messages.`,
     ...notes(report, disk),
   ]
 }
@@ -91,7 +92,7 @@ function undecidedLines({ undecided }: Choice): string[] {
 }
 
 function intervalText([low, high]: readonly [Millis, Millis]): string {
-  return Number.isFinite(high) ? `${time(low)} to ${time(high)}` : `${time(low)} or more`
+  return Number.isFinite(high) ? `${duration(low)} to ${duration(high)}` : `${duration(low)} or more`
 }
 
 function recommended(
@@ -101,13 +102,13 @@ function recommended(
   { conflicts, staleAfterMs }: QuorumMatrix,
 ): string[] {
   const { n, r, w, dw, reads, writes, survived } = row
-  const allowed = targets.p999Ms === undefined ? '' : ` Your target is ${time(targets.p999Ms)}.`
+  const allowed = targets.p999Ms === undefined ? '' : ` Your target is ${duration(targets.p999Ms)}.`
   return [
     `${undecided.includes(row) ? 'The best guess is' : 'Use'} ${quorumsOf(row)}:`,
     '',
     `    cluster.bucket('NAME', { conflicts: '${conflicts}', n: ${n}, r: ${r}, w: ${w}, dw: ${dw} })`,
     '',
-    `- Latency: p99.9 is ${time(reads.p999)} for reads and ${time(writes.p999)} for writes.${allowed}`,
+    `- Latency: p99.9 is ${duration(reads.p999)} for reads and ${duration(writes.p999)} for writes.${allowed}`,
     `- Staleness: ${stalenessOf(row, targets, staleAfterMs)}`,
     `- Availability: reads succeed with ${down(survived.reads)}, writes with ${down(survived.writes)}.`,
     `- Durability: ${durabilityOf(dw)}`,
@@ -152,15 +153,15 @@ function noSetting(
 }
 
 function targetText(target: Nearest['wish'], { p999Ms = 0, stale, survive }: Targets): string {
-  if (target === 'p999Ms') return `--p99.9 ${time(p999Ms, '')}`
+  if (target === 'p999Ms') return `--p99.9 ${p999Ms}ms`
   if (target === 'survive') return `--survive ${survive}`
-  return `--stale ${percent(stale?.share ?? 0, '')}@${time(stale?.afterMs ?? 0, '')}`
+  return `--stale ${percent(stale?.share ?? 0).replace(' ', '')}@${stale?.afterMs ?? 0}ms`
 }
 
 function nearestText({ wish, row }: Nearest, targets: Targets, { staleAfterMs }: QuorumMatrix): string {
   const at = staleAfterMs.indexOf(targets.stale?.afterMs ?? 0)
   const reached = {
-    p999Ms: `p99.9 is ${time(slowest(row))}`,
+    p999Ms: `p99.9 is ${duration(slowest(row))}`,
     survive: `requests succeed with ${down(survivedNodes(row))}`,
     stale: `${percent(row.stale[at] as number)} of reads are stale`,
   }
@@ -172,7 +173,7 @@ function checksTable(checks: readonly ForecastCheck[]): string[] {
   const rows = checks.flatMap(({ n, r, w, dw, shares }) =>
     shares.map(({ afterMs, forecast, measured, interval: [low, high], reads }, index) => [
       ...(index === 0 ? [n, r, w, dw].map(String) : ['', '', '', '']),
-      time(afterMs),
+      duration(afterMs),
       percent(forecast),
       reads === 0 ? 'no read' : percent(measured),
       reads === 0 ? '' : `${percent(low)} to ${percent(high)}`,
@@ -198,8 +199,8 @@ function readsTable(rows: readonly MatrixRow[]): string[] {
     .filter(({ w, dw }) => w === 1 && dw === 0)
     .map(({ r, reads, survived }) => [
       String(r),
-      time(reads.p50),
-      time(reads.p999),
+      duration(reads.p50),
+      duration(reads.p999),
       intervalText(reads.p999Interval),
       String(survived.reads),
     ])
@@ -214,8 +215,8 @@ function writesTable(rows: readonly MatrixRow[], at: number): string[] {
       const same = rows.filter((row) => row.w === w && row.dw === dw)
       return [
         ...[w, dw].map(String),
-        `${mark}${time(writes.p50)}`,
-        `${mark}${time(writes.p999)}`,
+        `${mark}${duration(writes.p50)}`,
+        `${mark}${duration(writes.p999)}`,
         intervalText(writes.p999Interval),
         String(survived.writes),
         ...same.map((row) => (isStrict(row) ? '0' : `~${percent(row.stale[at] as number)}`)),
@@ -254,15 +255,5 @@ function count(number: number, noun: string): string {
 }
 
 function since(afterMs: Millis): string {
-  return afterMs === 0 ? 'right after' : `${time(afterMs)} after`
-}
-
-/** Formats a time with at most three significant digits. `blank` goes before the unit. */
-function time(ms: Millis, blank = ' '): string {
-  if (ms >= 1000) return `${Number((ms / 1000).toPrecision(3))}${blank}s`
-  return `${Number(ms.toPrecision(ms >= 100 ? 3 : 2))}${blank}ms`
-}
-
-function percent(share: number, blank = ' '): string {
-  return `${Number((100 * share).toPrecision(2))}${blank}%`
+  return afterMs === 0 ? 'right after' : `${duration(afterMs)} after`
 }

@@ -1,12 +1,13 @@
 // `ringspun backup`: writes a backup of a running server or of a data directory, or verifies a backup.
 
+import { bytes, duration } from '../../monitor/format-number.js'
 import { writeAtomically } from '../../storage/atomic-file.js'
 import { type BackupHead, headOf } from '../../storage/backup/contents.js'
 import { FrameReader, type Summary } from '../../storage/backup/frames.js'
 import { connectionOptions, openDataConnection } from '../connect/data-connection.js'
 import { type Option, optionLines, readWithPositional, UsageError } from '../terminal/arguments.js'
 import { clearProgress, print, printError, printJson, showProgress } from '../terminal/output.js'
-import { bytes, duration, plural } from '../terminal/table.js'
+import { plural } from '../terminal/table.js'
 import { checkBackup, describeKeys, writeToOutput } from './backup-file.js'
 
 const options: readonly Option[] = [

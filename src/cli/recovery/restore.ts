@@ -5,6 +5,7 @@
 import { resolve } from 'node:path'
 import { limits } from '../../base/limits.js'
 import { logToStandardError } from '../../client/arguments/options.js'
+import { duration } from '../../monitor/format-number.js'
 import { beginRestore, type Restore, type RestoreOptions } from '../../owner/operator/restore.js'
 import { bucketNameOf } from '../../storage/backup/frames.js'
 import { storeKinds } from '../../storage/store.js'
@@ -17,7 +18,6 @@ import {
   UsageError,
 } from '../terminal/arguments.js'
 import { print } from '../terminal/output.js'
-import { duration } from '../terminal/table.js'
 import {
   type CheckedBackup,
   checkBackup,

@@ -6,6 +6,7 @@
 import { existsSync, realpathSync } from 'node:fs'
 import { dirname, join, resolve, sep } from 'node:path'
 import { isBackedUp } from '../../client/catalog/internal-buckets.js'
+import { percent } from '../../monitor/format-number.js'
 import type { BucketLoss, KeyRange } from '../../owner/operator/salvage/closed-buckets.js'
 import {
   type DirectoryReport,
@@ -108,11 +109,11 @@ function folderPrefix(path: string): string {
 }
 
 function readWithProgress(dir: string, listener: SalvageListener) {
-  let shown = -1
+  let shown = ''
   const onProgress = (stage: string, share: number) => {
-    const percent = Math.floor(100 * share)
-    if (percent !== shown) showProgress(`${stage}: ${percent}%`)
-    shown = percent
+    const line = `${stage}: ${percent(share, 0)}`
+    if (line !== shown) showProgress(line)
+    shown = line
   }
   return salvageDirectory(dir, { ...listener, onProgress }).finally(clearProgress)
 }

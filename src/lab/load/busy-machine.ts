@@ -3,6 +3,7 @@
 
 import { cpus } from 'node:os'
 import type { Millis } from '../../base/units.js'
+import { percent } from '../../monitor/format-number.js'
 import { processMicros } from './cpu-time.js'
 
 /** The cumulative CPU time, summed over all cores. */
@@ -70,7 +71,7 @@ const warningShareMin = 0.2
 /** Returns the warning for a run of the load generator, or undefined if the machine was otherwise idle. */
 export function busyMachineWarning(share: number | undefined): string | undefined {
   if (share === undefined || share < warningShareMin) return undefined
-  return `other programs kept this machine busy, using ${Math.round(100 * share)} % of its CPU time: measure again when it is idle`
+  return `other programs kept this machine busy, using ${percent(share, 0)} of its CPU time: measure again when it is idle`
 }
 
 /** Returns a sentence to append to a failed lesson, or an empty string if the machine was otherwise idle. */
@@ -78,5 +79,5 @@ export function busyMachineNote(from: CpuTime, to: CpuTime): string {
   const { othersMs, totalMs } = usedBetween(from, to)
   const share = othersMs / Math.max(1, totalMs)
   if (share < shareMin) return ''
-  return ` The machine was busy: other programs used ${Math.round(share * 100)} % of its CPU time. Run the experiment again when it is idle.`
+  return ` The machine was busy: other programs used ${percent(share, 0)} of its CPU time. Run the experiment again when it is idle.`
 }

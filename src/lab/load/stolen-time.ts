@@ -3,6 +3,7 @@
 
 import { readFileSync } from 'node:fs'
 import { attempt } from '../../base/system/attempt.js'
+import { percent } from '../../monitor/format-number.js'
 
 /** Cumulative CPU time of all cores, in clock ticks of 10 ms. */
 export interface Ticks {
@@ -56,7 +57,7 @@ export class StealMeter {
 /** Returns undefined unless the share is noticeable. */
 export function stealWarning(share: number): string | undefined {
   if (!(share >= stolenShareMin)) return undefined
-  return `the hypervisor withheld ${Math.round(100 * share)} % of the CPU time, which slows requests down: measure again later`
+  return `the hypervisor withheld ${percent(share, 0)} of the CPU time, which slows requests down: measure again later`
 }
 
 /** The warning as a sentence of its own. */

@@ -2,6 +2,7 @@
 // cluster compiles its own code, so a new cluster needs many seconds to reach its speed. A cache also needs
 // time to fill.
 
+import { percent } from '../../monitor/format-number.js'
 import type { LoadReport, Row } from './report.js'
 
 /** The limit for the default warm-up. Its last second is reserved for late responses and for the cleanup. */
@@ -61,16 +62,15 @@ export function coldCacheWarnings(
   startsEmpty: boolean,
 ): string[] {
   if (originLoads === undefined || hitRatio === undefined || hitRatio > 1 - coldShareMin) return []
-  const percent = (share: number) => `${Math.round(100 * share)} %`
   if (startsEmpty)
     return [
-      `the cache was cold, because it started empty, and ${percent(hitRatio)} of the reads were hits: to measure a warm cache, pass --warm-up SECONDS`,
+      `the cache was cold, because it started empty, and ${percent(hitRatio, 0)} of the reads were hits: to measure a warm cache, pass --warm-up SECONDS`,
     ]
   const half = Math.floor(rows.length / 2)
   const [earlier, later] = [rows.slice(0, half), rows.slice(half)].map(hitRatioOf)
   if (earlier === undefined || later === undefined || later - earlier < coldShareMin) return []
   return [
-    `the cache was still cold, because its hit ratio rose from ${percent(earlier)} to ${percent(later)}: use a longer --warm-up`,
+    `the cache was still cold, because its hit ratio rose from ${percent(earlier, 0)} to ${percent(later, 0)}: use a longer --warm-up`,
   ]
 }
 

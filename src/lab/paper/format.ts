@@ -1,5 +1,6 @@
 // Formats a lesson's results for display.
 
+import { percent } from '../../monitor/format-number.js'
 import type { Compared, Unit } from './lesson.js'
 
 /** Formats about three digits and a unit. The value is not finite if too many requests failed. */
@@ -10,7 +11,7 @@ export function amount(value: number, unit: Unit): string {
     case 'ms':
       return `${digits} ms`
     case '%':
-      return value > 99 && value < 100 ? `${Number(value.toFixed(3))} %` : `${digits} %`
+      return percent(value / 100)
     case 'times':
       return `${digits} times`
     case 'nodes':

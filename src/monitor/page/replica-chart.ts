@@ -1,6 +1,7 @@
 // Draws the distribution of replicas as a donut chart. Each node has an arc proportional to its share, and
 // the centre shows how many replicas of each key are reachable.
 
+import { percent } from '../format-number.js'
 import type { ReplicaChart } from '../source.js'
 import { byId, element } from './dom.js'
 
@@ -49,7 +50,7 @@ export function drawReplicaChart(replicas: ReplicaChart): void {
       const line = element('li', '', isAway ? 'alarm' : '')
       line.append(
         dot(node),
-        `Node ${node}: ${isAway ? 'unreachable' : `${Math.round(share * 100)} % of all replicas`}`,
+        `Node ${node}: ${isAway ? 'unreachable' : `${percent(share, 0)} of all replicas`}`,
       )
       return line
     }),
