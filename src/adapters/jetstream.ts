@@ -10,13 +10,13 @@ import type { StreamConfig } from '@nats-io/jetstream'
 import { RingspunError, withRemedy } from '../base/errors.js'
 import { sleep } from '../base/retry.js'
 import type { Millis } from '../base/units.js'
-import type { Shape } from '../client/arguments/option-checks.js'
 import {
   callable,
   checkOptions,
   integer,
   nonEmptyString,
   onUse,
+  type Shape,
   satisfying,
   shortName,
 } from '../client/arguments/option-checks.js'

@@ -6,7 +6,7 @@
 import { RingspunError } from '../base/errors.js'
 import { limits } from '../base/limits.js'
 import type { BucketProperties, Cluster } from '../client/api/api.js'
-import { checkBucketName, isDatabaseBucket } from '../client/arguments/keys.js'
+import { checkBucketOrDatabase } from '../client/arguments/keys.js'
 import type { ClusterBucket } from '../client/bucket/bucket.js'
 import { valueBytesMaxOf } from '../client/home/value-limit.js'
 import { decodeValue } from '../client/values/codec.js'
@@ -39,7 +39,7 @@ const concurrentLines = 512
 
 /** Accepts the buckets of an application and the databases of the Redis protocol. */
 export function checkStoredBucket(name: string): string {
-  if (!isDatabaseBucket(name)) checkBucketName(name)
+  checkBucketOrDatabase(name)
   return name
 }
 

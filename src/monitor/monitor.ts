@@ -2,10 +2,17 @@
 // it.
 
 import { RingspunError } from '../base/errors.js'
+import { getOrInsert } from '../base/maps.js'
 import type { AttachedCluster, Cluster } from '../client/api/api.js'
 import { describe } from '../client/arguments/keys.js'
-import type { Shape } from '../client/arguments/option-checks.js'
-import { checkFlag, checkOptions, integer, onUse, satisfying } from '../client/arguments/option-checks.js'
+import {
+  checkFlag,
+  checkOptions,
+  integer,
+  onUse,
+  type Shape,
+  satisfying,
+} from '../client/arguments/option-checks.js'
 import { writeError } from '../client/cluster/standard-error.js'
 import { Passwords } from '../server/passwords.js'
 import { TlsIdentity } from '../server/tls-identity.js'
@@ -106,11 +113,7 @@ const readers = new WeakMap<AttachedCluster, ClusterReader>()
 /** Returns the metrics in the Prometheus text format 0.0.4, so that you can serve them yourself. */
 export function metricsOf(cluster: Cluster | AttachedCluster): string {
   checkCluster(cluster)
-  let reader = readers.get(cluster)
-  if (reader === undefined) {
-    reader = new ClusterReader(cluster)
-    readers.set(cluster, reader)
-  }
+  const reader = getOrInsert(readers, cluster, () => new ClusterReader(cluster))
   return exposition(familiesOf(reader.read()))
 }
 

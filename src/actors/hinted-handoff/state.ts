@@ -1,6 +1,7 @@
 // The state of hinted handoff: how much the node stores for each owner, and which hints are in flight. The
 // hints themselves are objects in the node's buffer and store, under special keys (core/protocol/hint.ts).
 
+import { getOrInsert } from '../../base/maps.js'
 import type { Key, Millis, NodeId, Partition, RequestId } from '../../base/units.js'
 import { singleAddress } from '../../core/protocol/address.js'
 import { keyOfHint } from '../../core/protocol/hint.js'
@@ -136,12 +137,14 @@ export function deleteHint(
 
 /** Returns the owner's entry, creating it if necessary. */
 export function hintsOf(state: HintedHandoffState, owner: NodeId, now: Millis): OwnerHints {
-  let hints = state.owners.get(owner)
-  if (hints === undefined) {
-    hints = { count: 0, bytes: 0, since: now, storedInRound: 0, round: undefined, isAssumed: false }
-    state.owners.set(owner, hints)
-  }
-  return hints
+  return getOrInsert(state.owners, owner, () => ({
+    count: 0,
+    bytes: 0,
+    since: now,
+    storedInRound: 0,
+    round: undefined,
+    isAssumed: false,
+  }))
 }
 
 /** True if the node is certain that it stores no hints. Their deletion may not be fsynced yet. */

@@ -7,6 +7,7 @@
 
 import { unreachable } from '../../base/assert.js'
 import { limits } from '../../base/limits.js'
+import { getOrInsert } from '../../base/maps.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { singleAddress, supervisorThread } from '../../core/protocol/address.js'
 import type { Envelope, SupervisorMessage } from '../../core/protocol/envelope.js'
@@ -67,12 +68,13 @@ export const supervisorActor: Actor<SupervisorState, SupervisorMessage> = {
 }
 
 function recordOf(state: SupervisorState, node: NodeId): NodeRecord {
-  let record = state.nodes.get(node)
-  if (record === undefined) {
-    record = { state: 'starting', startCount: 0, isSilent: false, diskHungAt: undefined, failures: [] }
-    state.nodes.set(node, record)
-  }
-  return record
+  return getOrInsert(state.nodes, node, () => ({
+    state: 'starting',
+    startCount: 0,
+    isSilent: false,
+    diskHungAt: undefined,
+    failures: [],
+  }))
 }
 
 function nodeReady(state: SupervisorState, node: NodeId, startCount: number, turn: Turn): void {

@@ -5,12 +5,8 @@
 //
 // Invariant: an instance reads each of the kernel's tables at most once.
 
-import { readFileSync } from 'node:fs'
 import type { Socket } from 'node:net'
-import { attempt } from './attempt.js'
-
-/** A row has the local and the remote address, the state and both queues, all in hexadecimal. */
-const row = /: \w+:(\w{4}) \w+:(\w{4}) \w\w (\w{8}):(\w{8})/g
+import { readTableSync, socketsIn, tablePaths } from './socket-table.js'
 
 /** The sizes of the queues, by local and remote port. */
 type Table = ReadonlyMap<string, { readonly sending: number; readonly received: number }>
@@ -28,7 +24,7 @@ export class SendQueues {
   }
 
   private table(isIPv6: boolean): Table {
-    const path = isIPv6 ? '/proc/net/tcp6' : '/proc/net/tcp'
+    const path = tablePaths[isIPv6 ? 16 : 4]
     const table = this.tables.get(path) ?? readTable(path)
     this.tables.set(path, table)
     return table
@@ -38,10 +34,7 @@ export class SendQueues {
 /** Connections from different hosts can have the same two ports, and then share one sum. */
 function readTable(path: string): Table {
   const table = new Map<string, { sending: number; received: number }>()
-  for (const match of (attempt(() => readFileSync(path, 'latin1')) ?? '').matchAll(row)) {
-    const numbers = match.slice(1).map((digits) => Number.parseInt(digits, 16))
-    const [localPort, remotePort, sending = 0, received = 0] = numbers
-    const ports = `${localPort} ${remotePort}`
+  for (const { ports, sending, received } of socketsIn(readTableSync(path))) {
     const sum = table.get(ports) ?? { sending: 0, received: 0 }
     table.set(ports, { sending: sum.sending + sending, received: sum.received + received })
   }

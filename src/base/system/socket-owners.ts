@@ -4,17 +4,13 @@
 // Invariant: a connection is looked up only in a table that was read after it was accepted, and by both of
 // its addresses and ports. An earlier table could name the previous owner of a port.
 
-import { readFile, readFileSync } from 'node:fs'
+import { readFile } from 'node:fs'
 import { isIPv4, type Socket } from 'node:net'
 import { endianness } from 'node:os'
 import { promisify } from 'node:util'
-import { attempt } from './attempt.js'
+import { type Family, readTableSync, socketsIn, tablePaths } from './socket-table.js'
 
 type Ends = Pick<Socket, 'localAddress' | 'localPort' | 'remoteAddress' | 'remotePort'>
-
-const tablePaths = { 4: '/proc/net/tcp', 16: '/proc/net/tcp6' } as const
-/** The length of an address in bytes. */
-type Family = keyof typeof tablePaths
 
 /** The kernel lists a table in pieces, and can skip a row if other sockets close in between. */
 const attemptsMax = 3
@@ -22,7 +18,7 @@ const attemptsMax = 3
 /** Whether this system lists the socket that listens on this port. Linux does, but some emulations do not. */
 export function listsSockets(port: number): boolean {
   const listener = new RegExp(`:${hexPort(port)} 0+:0000 0A `)
-  const lists = (path: string) => listener.test(attempt(() => readFileSync(path, 'latin1')) ?? '')
+  const lists = (path: string) => listener.test(readTableSync(path))
   return process.platform === 'linux' && Object.values(tablePaths).some(lists)
 }
 
@@ -44,7 +40,7 @@ export class SocketOwners {
         const ends = `: ${hexAddress(peer, family)}:${hexPort(remotePort)} ${hexAddress(own, family)}:${hexPort(localPort)} `
         const table = await this.freshTable(family)
         const at = table.indexOf(ends)
-        if (at >= 0) return ownerIn(table.slice(at + ends.length, table.indexOf('\n', at)))
+        if (at >= 0) return socketsIn(table.slice(at, table.indexOf('\n', at)))[0]?.user
       }
     }
     return undefined
@@ -62,13 +58,6 @@ export class SocketOwners {
     })
     return reads.next
   }
-}
-
-/** The fields are the state, the queues, two about timers, the user, a timeout and the inode. */
-function ownerIn(fields: string): number | undefined {
-  const [, , , , user, , inode] = fields.split(/ +/)
-  // A socket that its process has closed has no inode, and is listed as root's whoever had opened it.
-  return user === '0' && inode === '0' ? undefined : Number(user)
 }
 
 const mappedPrefix = Buffer.from('00000000000000000000ffff', 'hex')

@@ -7,7 +7,7 @@ import { RingspunError, withRemedy } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Millis } from '../../base/units.js'
 import type { ClusterOptions } from '../../client/api/api.js'
-import { isDatabaseBucket } from '../../client/arguments/keys.js'
+import { isSelectable } from '../../client/arguments/keys.js'
 import { logToStandardError } from '../../client/arguments/options.js'
 import { commandOptionsOf, type LastOptions, type Overrides } from '../../client/cluster/last-options.js'
 import { backupOf } from '../../client/operator/backup.js'
@@ -287,7 +287,7 @@ async function isUnattended(dir: string): Promise<boolean> {
 
 /** Whether the bucket's mode is still undecided, and can be `conflicts`. A Redis database has no siblings. */
 function isNewBucket(cluster: ImportTarget, bucket: string, conflicts: ClusterOptions['conflicts']): boolean {
-  const isDatabase = bucket === 'default' || isDatabaseBucket(bucket)
+  const isDatabase = isSelectable(bucket)
   return !cluster.hasBucket(bucket) && !(isDatabase && conflicts === 'siblings')
 }
 

@@ -17,7 +17,7 @@ import type { MatrixRow, QuorumMatrix } from '../../lab/tune/matrix.js'
 import { isStrict, type Setting } from '../../lab/tune/settings.js'
 import { brokenIn, type TuneReport } from '../../lab/tune/tune.js'
 import { duration, percent } from '../../monitor/format-number.js'
-import { table } from '../terminal/table.js'
+import { plural, table } from '../terminal/table.js'
 
 interface Disk {
   readonly dir: string
@@ -57,7 +57,7 @@ export function renderReport(report: TuneReport, targets: Targets, disk: Disk): 
     ...writesTable(rows, matrix.staleAfterMs.indexOf(afterMs)),
     '',
     'Where the intervals of two settings overlap, it is undecided which has the lower p99.9.',
-    `Measured: ${counts}, four at a time, on ${count(nodes, 'node')} and ${count(cores, 'core')}, in ${disk.dir}. "~" is predicted.`,
+    `Measured: ${counts}, four at a time, on ${plural(nodes, 'node')} and ${plural(cores, 'core')}, in ${disk.dir}. "~" is predicted.`,
     `One-way delay: a put takes ${duration(matrix.oneWay.write.p50)} to reach a replica, and its acknowledgement ${duration(matrix.oneWay.acknowledge.p50)} to return. Reads need no messages.`,
     ...notes(report, disk),
   ]
@@ -86,7 +86,7 @@ function undecidedLines({ undecided }: Choice): string[] {
       const counts = `${writes.count.toLocaleString('en')} puts and ${reads.count.toLocaleString('en')} gets`
       return `- ${nameOf(row)}: ${counts} give a p99.9 of ${intervalText(slowestInterval(row))}`
     }),
-    ...(more > 0 ? [`- ${count(more, 'other setting')}`] : []),
+    ...(more > 0 ? [`- ${plural(more, 'other setting')}`] : []),
     '',
   ]
 }
@@ -234,9 +234,9 @@ function notes(
     isInMemory &&
       'This directory is in memory, not on a disk: set --dir to a directory on the disk that you will use.',
     load > cores / 2 &&
-      `Other programs kept this machine busy (a load of ${load.toFixed(1)} on ${count(cores, 'core')}): measure again when it is idle.`,
+      `Other programs kept this machine busy (a load of ${load.toFixed(1)} on ${plural(cores, 'core')}): measure again when it is idle.`,
     warnings.length > 0 &&
-      `The cluster logged ${count(warnings.length, 'warning')}: nodes waited for a CPU or for the disk.`,
+      `The cluster logged ${plural(warnings.length, 'warning')}: nodes waited for a CPU or for the disk.`,
     stealSentence(stolenShare) ?? false,
     failures > 0 && `${failures.toLocaleString('en')} requests failed.`,
   ].filter((note) => typeof note === 'string')
@@ -247,11 +247,7 @@ export function nameOf({ n, r, w, dw }: Setting): string {
 }
 
 function down(nodes: number): string {
-  return nodes <= 0 ? 'no node down' : `${count(nodes, 'node')} down`
-}
-
-function count(number: number, noun: string): string {
-  return `${number} ${noun}${number === 1 ? '' : 's'}`
+  return nodes <= 0 ? 'no node down' : `${plural(nodes, 'node')} down`
 }
 
 function since(afterMs: Millis): string {

@@ -45,6 +45,11 @@ export function isDatabaseBucket(name: string): boolean {
   return databaseName.test(name)
 }
 
+/** Whether Redis clients reach the bucket with SELECT. Database 0 is the bucket `default`. */
+export function isSelectable(name: string): boolean {
+  return name === 'default' || isDatabaseBucket(name)
+}
+
 /** Checks the name of an application's bucket or of a Redis database. */
 export function checkBucketOrDatabase(name: unknown): asserts name is string {
   if (typeof name !== 'string' || !isDatabaseBucket(name)) checkBucketName(name)

@@ -6,8 +6,9 @@
 
 import { RingspunError, withRemedy } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
+import { majorityOf } from '../../core/quorum/transition.js'
 import type { BucketProperties } from '../api/api.js'
-import { isDatabaseBucket } from '../arguments/keys.js'
+import { isSelectable } from '../arguments/keys.js'
 import { type ClusterSettings, checkQuorum, defaultsOf, resolveDefaults } from '../arguments/options.js'
 import { checkDisk } from '../cluster/diskless.js'
 import { fitDefaults, type Given, resolveProperties, withoutNone } from './given-properties.js'
@@ -53,18 +54,18 @@ export function firstProperties(settings: ClusterSettings, nodes: number, name: 
 /** Redis has one value per key, so the cluster's `conflicts` does not give its databases siblings. */
 function namedMode(name: string, asked: Given, { conflicts }: BucketProperties): Given {
   if (asked.exact === true || asked.conflicts !== undefined) return {}
-  return { conflicts: name === 'default' || isDatabaseBucket(name) ? 'last-write-wins' : conflicts }
+  return { conflicts: isSelectable(name) ? 'last-write-wins' : conflicts }
 }
 
 /** Returns majority quorums, or throws if an option asks for something that an exact bucket does not do. */
 function exactMode(own: ClusterSettings, name: string, { asked, defaults }: Draft): Given {
   const n = checkQuorum('n', asked.n ?? own.defaults.n, limits.replicasMax)
-  const w = Math.floor(n / 2) + 1
+  const { r, w } = majorityOf(n)
   // Without a directory, the cluster's durability and dw have only one possible value, which says nothing.
   const { durability, dw } = own.dir === undefined ? ({} as Given) : defaults
   const capped = (quorum: number | undefined, max: number) => quorum && Math.min(quorum, max)
   const wanted = {
-    r: checkQuorum('r', asked.r ?? capped(defaults.r, n) ?? Math.max(Math.min(2, n), n - w + 1), n),
+    r: checkQuorum('r', asked.r ?? capped(defaults.r, n) ?? Math.max(Math.min(2, n), r), n),
     w: checkQuorum('w', asked.w ?? capped(defaults.w, n) ?? w, n),
     dw: checkQuorum('dw', asked.dw ?? capped(dw, w) ?? w, Math.max(w, asked.w ?? w)),
   }

@@ -10,7 +10,6 @@ import type { Millis } from '../../base/units.js'
 import type { Home } from '../../replication/home.js'
 import type { HomeSettings } from '../../replication/home-settings.js'
 import { describe } from '../arguments/keys.js'
-import type { Shape } from '../arguments/option-checks.js'
 import {
   checkFlag,
   checkOptions,
@@ -19,6 +18,7 @@ import {
   nonEmptyString,
   onUse,
   orNull,
+  type Shape,
 } from '../arguments/option-checks.js'
 
 const methods = [

@@ -1,14 +1,10 @@
 // A request in flight. It turns its response or its failure into the result of the caller's promise.
 
+import { withMessage } from '../../actors/current-quorums.js'
 import { type ErrorCode, type ErrorDetails, errorTable } from '../../base/errors.js'
 import { bucketOf } from '../../base/internal-key.js'
 import type { Millis, NodeId, RequestId } from '../../base/units.js'
-import {
-  type ClientMessage,
-  type Envelope,
-  type Message,
-  PlainEnvelope,
-} from '../../core/protocol/envelope.js'
+import type { ClientMessage, Envelope, Message } from '../../core/protocol/envelope.js'
 import { isOvertakenByClear, type Put, type PutFailed } from '../../core/protocol/write.js'
 import { blamingPause, failureOf, rejectedWithStack } from './failure.js'
 import type { Meter } from './meter.js'
@@ -136,9 +132,9 @@ export class OpenRequest {
 
   /** Moves a write to its bucket's current generation, and returns whether that is a new one. */
   followClear(follow: FollowClear | undefined): boolean {
-    const { to, from, request, deadline, message } = this.envelope
+    const { message } = this.envelope
     const moved = message.type === 'put' ? follow?.(message) : undefined
-    if (moved !== undefined) this.envelope = new PlainEnvelope(to, from, request, deadline, moved)
+    if (moved !== undefined) this.envelope = withMessage(this.envelope, moved)
     return moved !== undefined
   }
 

@@ -59,6 +59,6 @@ export function describeMessage(message: Message): string {
   }
 }
 
-function printable(key: string): string {
+export function printable(key: string): string {
   return key.replaceAll('\0', '/')
 }

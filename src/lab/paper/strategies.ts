@@ -11,9 +11,11 @@
 
 import { assert } from '../../base/assert.js'
 import { firstWhere } from '../../base/binary-search.js'
+import { getOrInsert } from '../../base/maps.js'
 import type { Random } from '../../base/random.js'
 import type { NodeId } from '../../base/units.js'
 import { placeOwners } from '../../core/ring/placement.js'
+import { meanOf } from './statistics.js'
 
 export type Strategy = 1 | 2 | 3
 
@@ -195,11 +197,7 @@ export function requestLoads(
   const replicas = new Map<number, readonly NodeId[]>()
   for (let i = 0; i < requests; i++) {
     const range = partitioning.rangeOf(nextHash())
-    let nodes = replicas.get(range)
-    if (nodes === undefined) {
-      nodes = partitioning.preferenceList(range, replicaCount)
-      replicas.set(range, nodes)
-    }
+    const nodes = getOrInsert(replicas, range, () => partitioning.preferenceList(range, replicaCount))
     for (const node of nodes) add(loads, node, 1)
   }
   return loads
@@ -207,12 +205,12 @@ export function requestLoads(
 
 /** Returns the ratio of mean to maximum load: 1 for perfect balance, 1 / S if one of S nodes has it all. */
 export function efficiency(loads: Loads): number {
-  return meanOf(loads) / Math.max(...loads.values())
+  return meanOf([...loads.values()]) / Math.max(...loads.values())
 }
 
 /** Returns the fraction of nodes whose load is 15% or more from the mean (figure 6: "out of balance"). */
 export function outOfBalance(loads: Loads): number {
-  const mean = meanOf(loads)
+  const mean = meanOf([...loads.values()])
   const off = [...loads.values()].filter((load) => Math.abs(load - mean) >= 0.15 * mean)
   return off.length / loads.size
 }
@@ -223,10 +221,4 @@ export function noLoad(nodes: readonly NodeId[]): Map<NodeId, number> {
 
 export function add(loads: Map<NodeId, number>, node: NodeId, load: number): void {
   loads.set(node, (loads.get(node) ?? 0) + load)
-}
-
-function meanOf(loads: Loads): number {
-  let sum = 0
-  for (const load of loads.values()) sum += load
-  return sum / loads.size
 }

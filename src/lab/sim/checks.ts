@@ -15,6 +15,7 @@
 import { errorTable } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Millis, NodeId } from '../../base/units.js'
+import { printable } from '../../core/protocol/describe.js'
 import type { ClientMessage, Envelope } from '../../core/protocol/envelope.js'
 import { partitionOf } from '../../core/ring/ring.js'
 import type { StoredObject } from '../../core/versions/object.js'
@@ -245,8 +246,4 @@ const queuedMax = 20_000
 /** Returns the text of the violation for an exception that a run has thrown. */
 export function describeThrown(error: unknown): string {
   return error instanceof Error ? (error.stack ?? error.message) : String(error)
-}
-
-function printable(text: string): string {
-  return text.replaceAll('\0', '/')
 }

@@ -8,6 +8,7 @@
 import { randomBelow, seededRandom } from '../../base/random.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { decodeResult, encodeOperation, type Operation, operation } from '../../core/crdt/operation.js'
+import { majorityOf } from '../../core/quorum/transition.js'
 import type { Checks } from './checks.js'
 import { keyIn, simBucket } from './client.js'
 import type { World } from './world.js'
@@ -30,7 +31,7 @@ export function checkRepliesUnderPauses(world: World, checks: Checks): void {
       ? { kind: 'thread-stalled', ms: pauseMsMin + random() * (pauseMsMax - pauseMsMin) }
       : undefined
   const conflicts = random() < 0.5 ? 'siblings' : 'last-write-wins'
-  const w = Math.floor(world.replicaCount / 2) + 1
+  const w = majorityOf(world.replicaCount).w
   const send = (name: string, wanted: Operation, replied: (count: bigint) => void) => {
     const { nodes } = world.ring
     const via = random() < 0.2 ? (nodes[randomBelow(random, nodes.length)] as NodeId) : 0

@@ -3,8 +3,7 @@
 // interrupted: another node may take the ownership word, or this thread may stall while the others continue,
 // and may even die while it is stalled.
 
-import type { DeciderWord } from '../../actors/deciders.js'
-import { deciderWord, timestampIn } from '../../actors/deciders.js'
+import { type DeciderWord, deciderWord, timestampIn } from '../../actors/deciders.js'
 import type { Millis, NodeId, Partition } from '../../base/units.js'
 import { DeciderTable } from '../../runtime/shared/decider-table.js'
 

@@ -10,6 +10,7 @@
 // - If a check must be more lenient during the fault, express that in `isCalm`, `isOnlyLate` or
 //   `ringIsFixed`.
 
+import { getOrInsert } from '../../base/maps.js'
 import { randomBelow, seededRandom } from '../../base/random.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { singleAddress, supervisorThread } from '../../core/protocol/address.js'
@@ -89,12 +90,7 @@ export class Nemesis {
   }
 
   faultsOf(node: NodeId): DiskFaults {
-    let faults = this.disks.get(node)
-    if (faults === undefined) {
-      faults = noDiskFaults()
-      this.disks.set(node, faults)
-    }
-    return faults
+    return getOrInsert(this.disks, node, () => noDiskFaults())
   }
 
   /** True until the first fault. Ring changes and clears do not count as faults. */

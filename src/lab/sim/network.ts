@@ -6,6 +6,7 @@
 // add a case to `Nemesis.onNetwork`.
 
 import { onlyMalformed, Writer } from '../../base/bytes.js'
+import { getOrInsert } from '../../base/maps.js'
 import { type Random, seededRandom } from '../../base/random.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { Acknowledgements, decodeMessage, encodeEnvelope } from '../../core/protocol/codec.js'
@@ -165,12 +166,7 @@ export class Network {
   }
 
   private stream(link: number): Random {
-    let random = this.streams.get(link)
-    if (random === undefined) {
-      random = seededRandom(this.seed, 1000 + link)
-      this.streams.set(link, random)
-    }
-    return random
+    return getOrInsert(this.streams, link, () => seededRandom(this.seed, 1000 + link))
   }
 }
 

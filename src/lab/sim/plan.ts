@@ -10,6 +10,7 @@
 import { type Random, randomBelow, seededRandom } from '../../base/random.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import type { Level } from '../../core/protocol/write.js'
+import { majorityOf } from '../../core/quorum/transition.js'
 import type { RingHash } from '../../core/ring/ring.js'
 import type { Conflicts } from '../../core/versions/object.js'
 import { exactPrefix } from './client.js'
@@ -416,7 +417,7 @@ function drawExact({ seed, copies, budget }: Drawn, options: PlanOptions): Exact
   const isMajority = random() < 0.6
   const drawn = wMin + randomBelow(random, copies - wMin + 1)
   return {
-    w: isMajority ? Math.floor(copies / 2) + 1 : drawn,
+    w: isMajority ? majorityOf(copies).w : drawn,
     level: random() < 0.5 && budget !== 'power' ? 'os' : 'disk',
     interruptions: random() < 0.3 ? 0 : (style === 'exact' ? 0.15 : 0.05) * random(),
     readsMemory: readsMemory ?? random() < 0.75,

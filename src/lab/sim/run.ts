@@ -15,6 +15,7 @@
 //     shrink.ts     minimizes a failing plan
 
 import type { RareBranch } from '../../actors/actor.js'
+import { getOrInsert } from '../../base/maps.js'
 import { randomBelow, seededRandom } from '../../base/random.js'
 import type { Millis } from '../../base/units.js'
 import { type Application, ApplicationWorkload } from './application.js'
@@ -160,11 +161,7 @@ function rareBranches(
   const random = seededRandom(plan.seed, 3)
   return (branch) => {
     if (branch === 'read-by-messages') return plan.exact?.readsMemory === false
-    let count = counts.get(branch)
-    if (count === undefined) {
-      count = { taken: 0, seen: 0 }
-      counts.set(branch, count)
-    }
+    const count = getOrInsert(counts, branch, () => ({ taken: 0, seen: 0 }))
     count.seen++
     // Simulated clients seldom write at once, and have few keys. Odd seeds always take these paths.
     const isBySeed = branch === 'batch-of-one' || branch === 'keys-filtered'

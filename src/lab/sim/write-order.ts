@@ -9,6 +9,7 @@ import { type Random, randomBelow, seededRandom } from '../../base/random.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { supervisorThread } from '../../core/protocol/address.js'
 import type { ClientMessage } from '../../core/protocol/envelope.js'
+import { majorityOf } from '../../core/quorum/transition.js'
 import type { Fail } from './check-name.js'
 import { keyIn, type SimRequest, simBucket, textsOf } from './client.js'
 import type { World } from './world.js'
@@ -42,7 +43,7 @@ function writeInTurn(world: World, key: string, random: Random): string | undefi
   const { nodes } = world.ring
   const gateways = [supervisorThread, ...nodes]
   const firstGateway = randomBelow(random, gateways.length)
-  const w = Math.floor(world.replicaCount / 2) + 1
+  const w = majorityOf(world.replicaCount).w
   const count = 2 + randomBelow(random, 3)
   const pausedAt = count - 1 - randomBelow(random, 2)
   const pauseMs = pausesMs[randomBelow(random, pausesMs.length)] as Millis

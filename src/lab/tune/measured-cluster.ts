@@ -8,6 +8,7 @@ import { bucketPrefix } from '../../base/internal-key.js'
 import { sleep } from '../../base/retry.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import type { ContextToken } from '../../client/api/api.js'
+import { majorityOf } from '../../core/quorum/transition.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import { hashOf, partitionOf, type Ring } from '../../core/ring/ring.js'
 import type { Conflicts } from '../../core/versions/object.js'
@@ -88,7 +89,7 @@ export class MeasuredCluster {
   /** Creates the bucket and all its keys. */
   async prepare(n: number): Promise<void> {
     const { conflicts } = this
-    const w = Math.floor(n / 2) + 1
+    const w = majorityOf(n).w
     const bucket = this.cluster.bucket<number>(this.bucketOf(n), { conflicts, n, r: n - w + 1, w, dw: 0 })
     const entries = Array.from({ length: keys }, (_, key) => [String(key), 0] as const)
     const written = await bucket.putMany(entries, { timeout: prepareMsMax })

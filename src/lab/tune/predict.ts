@@ -11,6 +11,7 @@
 
 import { firstWhere } from '../../base/binary-search.js'
 import type { Millis } from '../../base/units.js'
+import { majorityOf } from '../../core/quorum/transition.js'
 import type { Conflicts } from '../../core/versions/object.js'
 import type { Setting } from './settings.js'
 
@@ -53,7 +54,7 @@ export function settingsToMeasure(
     }
   }
   const n = Math.max(...replicaCounts)
-  const majority = Math.floor(n / 2) + 1
+  const majority = majorityOf(n).w
   for (let dw = 1; dw <= n; dw++) chosen.push({ n, w: Math.max(dw, majority), dw })
   // Coordinators write to the logs of all nodes concurrently. Direct puts use one log after another, which is
   // faster, so both are measured.

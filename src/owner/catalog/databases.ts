@@ -10,6 +10,7 @@ import {
   checkBucketOrDatabase,
   databaseBucket,
   isDatabaseBucket,
+  isSelectable,
 } from '../../client/arguments/keys.js'
 import type { KeyCount } from '../../client/bucket/count.js'
 import type { ValueReads } from '../bucket/value-reads.js'
@@ -40,7 +41,7 @@ function nameOfDatabase(index: number): string {
  * Returns the properties of a bucket, by its stored name. This does not create the bucket.
  */
 export function propertiesOf(cluster: Cluster, name: string): BucketProperties {
-  if (!isDatabaseBucket(name)) checkBucketName(name)
+  checkBucketOrDatabase(name)
   return (cluster as Cluster & WithDatabases).inspectBucket(name)
 }
 
@@ -93,11 +94,7 @@ export async function makeExistingExact(
   keepLatest: boolean,
 ): Promise<void> {
   checkBucketOrDatabase(name)
-  if (
-    name !== 'default' &&
-    !isDatabaseBucket(name) &&
-    !cluster.buckets().some((each) => each.name === name)
-  ) {
+  if (!isSelectable(name) && !cluster.buckets().some((each) => each.name === name)) {
     const error = new RingspunError('option-invalid', `the cluster has no bucket ${name}`, { bucket: name })
     throw withRemedy(error, 'list the buckets with `ringspun buckets`')
   }

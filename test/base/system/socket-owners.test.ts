@@ -3,6 +3,7 @@
 import { endianness } from 'node:os'
 import { describe, expect, test } from 'vitest'
 import { SocketOwners } from '../../../dist/base/system/socket-owners.js'
+import { socketsIn } from '../../../dist/base/system/socket-table.js'
 
 const ends = { localAddress: '127.0.0.1', localPort: 0x1cd3, remoteAddress: '127.0.0.1', remotePort: 0xa000 }
 const row = (peer: string, own: string, user: number, inode: number) =>
@@ -14,6 +15,14 @@ const [four, mapped, six] = [
   '0000000000000000FFFF00000100007F',
   '00000000000000000000000001000000',
 ]
+
+test('each row of a table gives the ports, the queues and the user of its socket', () => {
+  const busy = row(four, four, 1000, 5).replace('00000000:00000000', '00010000:0000002A')
+  expect(socketsIn(`  sl  local_address rem_address\n${busy}${row(six, six, 0, 0)}`)).toEqual([
+    { ports: '40960 7379', sending: 65_536, received: 42, user: 1000 },
+    { ports: '40960 7379', sending: 0, received: 0, user: undefined },
+  ])
+})
 
 describe.skipIf(endianness() !== 'LE')('the owner of a peer', () => {
   test('is found for IPv4, IPv6 and mapped addresses', async () => {

@@ -3,7 +3,6 @@
 import { RingspunError } from '../../../base/errors.js'
 import { limits } from '../../../base/limits.js'
 import { describe } from '../../arguments/keys.js'
-import type { Shape } from '../../arguments/option-checks.js'
 import {
   abortSignal,
   callable,
@@ -15,6 +14,7 @@ import {
   noOptions,
   numberIn,
   oneOf,
+  type Shape,
   satisfying,
   unsupported,
 } from '../../arguments/option-checks.js'
