@@ -102,7 +102,7 @@ describe('the documentation', () => {
 
   it('lists every source folder in ARCHITECTURE.md, in import order', () => {
     const text = readFileSync(join(root, 'ARCHITECTURE.md'), 'utf8')
-    const named = [...text.matchAll(/^\| `(src\/[\w/-]+)\/` \|/gm)].map(([, folder]) => folder)
+    const named = [...text.matchAll(/^\| `((?:src|test)\/[\w/-]+)\/` \|/gm)].map(([, folder]) => folder)
     expect(named).toEqual(layers.filter((layer) => !layer.endsWith('.ts')))
   })
 
