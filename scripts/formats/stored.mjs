@@ -149,7 +149,6 @@ export async function derivedRows() {
   const account = { objects: 9, keys: 8, expires: 7, expirySum: 6, high: 5, low: 4, knownUntil: time }
   const accounts = { asOf: time - 1, buckets: [{ prefix, byPartition: [undefined, account] }] }
   const { RowSizes } = await load('runtime/cache-disk/row-sizes')
-  const { rollbackRow } = await load('runtime/cache-disk/rollback-row')
   const { cacheSizesRow } = await load('storage/meta')
   const sizes = new RowSizes(16)
   sizes.change(3, key, undefined, { high: 5, low: 4, entry: { stamp: 2048 * time, bytes: 70_000 } })
@@ -159,7 +158,6 @@ export async function derivedRows() {
   const write = ({ row, value }) => pair(row, value)
   return {
     accounts: pair(keyStatsRow, encodeKeyStats({ incarnation: 11, sequence: 12 }, 16, accounts, time)),
-    'sizes of caches': write(rollbackRow([{ bucket: '@cache:pages', rows: sizes }], 12)),
     'row sizes of a cache': pair(cacheSizesRow('@cache:pages'), sizes.encode()),
     totals: pair(derived.totalsRow(300, prefix), encodeTotals({ ...account, allHigh: 3, allLow: 2 })),
     expiry: pair(derived.expiryRow(300, time, key), derived.encodeSize(70_000)),
@@ -168,9 +166,7 @@ export async function derivedRows() {
       lists.headerWrite({ id: 3, prefix, fields: ['a', 'b'], built: 4, unusedSince: time }),
     ),
     'index: entry': write(lists.entryWrite(lists.listRow(3), 'entry', time)),
-    'index: owner': write(lists.ownerWrite(11, 12, false)),
     'index: owner with a revision': write(lists.ownerWrite(11, 12)),
-    'index: header of a key list': write(lists.headerWrite({ id: 3, prefix, fields: [], built: 4 })),
     'tree: marker': pair(trees.treeMarkerRow, trees.encodeMarker(16, 2)),
     'tree: leaves': pair(trees.leavesRow(300), trees.encodeLeaves(Uint32Array.of(1, 2, 3, 4))),
     'tree: changes': pair(trees.changesRow(300), changes.encoded()),
