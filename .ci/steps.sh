@@ -1,8 +1,8 @@
 # The steps of CI, and the slices that they belong to. Sourced by .ci/run, which sets $work and $slice.
 # The step `a-b` is the function `step_a_b`. Tests run a tenth of their fixed seeds unless a step says otherwise.
 
-# The commits of 0.9.0 and 0.8.0.
-last_releases=(9a6ac0ff 6a1843b5)
+# The commit of the previous release.
+last_release=9a6ac0ff
 
 common='workflow short journeys chaos upgrade model system long simulated seeds compare'
 # test/support/rotation.ts also knows the number of slices.
@@ -77,9 +77,9 @@ step_journeys() { npm run test:journeys -- "${main_journeys[@]}"; }
 
 step_chaos() { chaos "${main_rounds[@]}"; }
 
-step_upgrade() { upgrades commit --commit "${last_releases[0]}"; }
+step_upgrade() { upgrades commit; }
 
-step_model() { model --seed "$(fresh_seed)" --seconds 180 "${last_releases[@]/#/--earlier=}"; }
+step_model() { model --seed "$(fresh_seed)" --seconds 180 --earlier "$last_release"; }
 
 step_system() { offline node scripts/run-tests.mjs system; }
 
@@ -115,7 +115,7 @@ step_compare() {
   local release=$work/last-release
   env -u RINGSPUN_RELEASES_DIR node --input-type=module -e '
     import { buildCommit } from "./scripts/upgrades/releases.mjs"
-    buildCommit(...process.argv.slice(1))' "${last_releases[0]}" "$release" || return
+    buildCommit(...process.argv.slice(1))' "$last_release" "$release" || return
   simulate 1000001 100 --processes --against "$release" --require-conditions
 }
 
@@ -157,10 +157,9 @@ step_redis_benchmark() { node scripts/compatibility/check-redis-benchmark.mjs; }
 # Runs the package without RocksDB, under Wine, and with pnpm, Yarn, Bun and Deno.
 step_runtimes() { on_node_24 node scripts/package/check-platforms.mjs; }
 
-# Without --commit, the scenario `commit` starts from the oldest compatible one.
 step_more_upgrades() {
-  check upgrades commit --commit "${last_releases[1]}"
-  check upgrades {patch,layout}{,+socket,+kill,+absent} commit
+  check upgrades {patch,layout}{,+socket,+kill,+absent}
+  check on_node_24 node scripts/upgrades/check-refusal.mjs
 }
 
 step_fuzz() { on_node_24 node scripts/fuzz/main.mjs --seconds 5 --seed "$RINGSPUN_ROTATION"; }

@@ -1,4 +1,4 @@
-// Checks that a host of an earlier release (0.3.0 or later) and one of this build share a home, whichever of
+// Checks that a host of the previous release and one of this build share a home, whichever of
 // them creates it, and that no purged key returns through the earlier one. It needs nats-server.
 //
 //     node scripts/upgrades/check-home.mjs COMMIT_OR_BUILT_FOLDER

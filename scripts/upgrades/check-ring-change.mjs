@@ -1,4 +1,4 @@
-// Checks that an earlier release and this build each complete a join and a leave that the other has begun.
+// Checks that the previous release and this build each complete a join and a leave that the other has begun.
 //
 //     node scripts/upgrades/check-ring-change.mjs COMMIT_OR_BUILT_FOLDER
 

@@ -6,7 +6,7 @@
 //
 // A scenario is a release with any modifiers, such as layout+socket+kill:
 //     patch, layout   a new version number; also another memory layout and message encoding
-//     commit          from the build of each --commit, by default the oldest compatible one
+//     commit          from the build of each --commit, by default the previous release
 //     socket          shared: { memory: 'socket' }
 //     cores           8 nodes on a machine with 8 cores, instead of 3 nodes
 //     kill, absent    the holder is killed between the install and the reload, or while the package is absent
@@ -19,15 +19,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs, promisify } from 'node:util'
 import { pinned } from '../package/versions.mjs'
-import {
-  buildCommit,
-  fakeCores,
-  install,
-  nextVersion,
-  oldestCompatibleCommit,
-  releases,
-  root,
-} from './releases.mjs'
+import { buildCommit, fakeCores, install, lastRelease, nextVersion, releases, root } from './releases.mjs'
 import { Traffic, until } from './traffic.mjs'
 
 const options = { commit: { type: 'string', multiple: true }, timeout: { type: 'string' } }
@@ -175,7 +167,7 @@ try {
   try {
     for (const scenario of positionals.length > 0 ? positionals : [...all, 'commit']) {
       if (!scenario.startsWith('commit')) await check(scenario)
-      else for (const commit of given.commit ?? [oldestCompatibleCommit()]) await check(scenario, commit)
+      else for (const commit of given.commit ?? [lastRelease]) await check(scenario, commit)
     }
   } finally {
     await pm2('kill')

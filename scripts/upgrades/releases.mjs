@@ -2,6 +2,7 @@
 
 import { execFileSync, spawnSync } from 'node:child_process'
 import {
+  appendFileSync,
   cpSync,
   existsSync,
   mkdirSync,
@@ -91,19 +92,8 @@ export function patch(folder, replacements) {
   if (unused.size > 0) throw new Error(`the bundles no longer contain ${[...unused].join(', ')}`)
 }
 
-/** Returns the first commit with today's client protocol, which every later one must run beside. */
-export function oldestCompatibleCommit() {
-  const search = [
-    'log',
-    '-1',
-    '--follow',
-    '--format=%h',
-    '-GclientProtocol: [0-9]',
-    '--',
-    'src/base/version.ts',
-  ]
-  return execFileSync('git', search, { cwd: root, encoding: 'utf8' }).trim()
-}
+/** The commit of the previous release, which this build must run beside. */
+export const lastRelease = /^last_release=(\w+)/m.exec(readFileSync(join(root, '.ci/steps.sh'), 'utf8'))?.[1]
 
 /** Returns the folder of the build. With RINGSPUN_RELEASES_DIR, each commit is built there, and only once. */
 export function buildCommit(commit, ownFolder) {
@@ -120,6 +110,8 @@ export function buildCommit(commit, ownFolder) {
   Object.assign(config.compilerOptions, { noCheck: true, declaration: false, sourceMap: false })
   writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(config))
   execFileSync(process.execPath, ['scripts/build.mjs'], { cwd: folder, stdio: 'inherit' })
+  // The builds of the first releases do not write this file.
+  appendFileSync(join(folder, 'dist/.sources'), '')
   return folder
 }
 

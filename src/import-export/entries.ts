@@ -43,7 +43,7 @@ export interface BucketRules {
   readonly allowsDataTypes: boolean
   /** An exact bucket with a home accepts counters, but no other data type. */
   readonly allowsCounters?: boolean
-  /** The fields of each index. Servers of earlier versions do not report them. */
+  /** The fields of each index. */
   readonly indexes?: Readonly<Record<string, readonly string[]>>
 }
 

@@ -61,7 +61,7 @@ function remove(path: string, lock: number): void {
 function liveMarks(folder: string): { readonly path: string; readonly protocol: number }[] {
   const live = []
   try {
-    // Earlier releases remove an unused mark without its options.
+    // A process may have exited between the removal of a mark and of its options.
     for (const name of new Set(readdirSync(folder).map((file) => basename(file, optionsSuffix)))) {
       const [, protocol] = markName.exec(name) ?? []
       if (protocol === undefined) continue

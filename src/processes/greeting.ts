@@ -1,14 +1,15 @@
 // The greeting: the first line that each side of a holder's socket sends. It is JSON that every past and
 // future version of ringspun can read, so each side can report a version mismatch to its user.
 //
-//     process:  {"ringspun":"0.1.1","format":8,"messages":2,"clientProtocols":[1],"wants":"attach", ...}
-//     holder:   {"ringspun":"0.1.0","format":8,"messages":1,"clientProtocols":[1],"state":"open", ...}
+//     process:  {"ringspun":"1.0.1","format":8,"messages":2,"clientProtocols":[1],"wants":"attach", ...}
+//     holder:   {"ringspun":"1.0.0","format":8,"messages":1,"clientProtocols":[1],"state":"open", ...}
 //
 // Invariant: the names and meanings of these fields never change. A version may add fields, and ignores
 // fields that it does not know.
 
 import type { Socket } from 'node:net'
 import { RingspunError, withRemedy } from '../base/errors.js'
+import { oldestMessageVersion } from '../base/previous-release.js'
 import { attempt } from '../base/system/attempt.js'
 import { runtime } from '../base/system/node-process.js'
 import { commonFormat, writtenFormat } from '../base/system/serialization.js'
@@ -48,7 +49,7 @@ export interface Greeting extends PeerInfo {
   readonly http?: number
   /** Set if the process would replace the holder with one of its own release. */
   readonly mayHold?: boolean
-  /** Identifies the process's installed files and Node.js. Version 0.1.0 does not send it. */
+  /** Identifies the process's installed files and Node.js. */
   readonly deployment?: string
   /** The folder from which the process has loaded ringspun. */
   readonly installedAt?: string | undefined
@@ -67,13 +68,10 @@ export interface GreetingResponse extends PeerInfo {
   readonly report?: readonly string[]
   /**
    * In response to 'answer', the addresses that a server is about to release. It is empty for any other
-   * process, and for a server that is not shutting down. Releases up to 0.8.0 omit it.
+   * process, and for a server that is not shutting down.
    */
   readonly releasing?: readonly ServerAddress[]
-  /**
-   * Set with 'open' if the holder accepts operator commands. An older holder omits it, and treats the
-   * connection as a request to attach.
-   */
+  /** Set in the response to 'operate' (base/previous-release.ts). */
   readonly takesCommands?: true
   /** A sample of the holder's shared memory. If it cannot be mapped, reconnect with `memory: 'socket'`. */
   readonly memory?: MemoryName
@@ -131,11 +129,21 @@ function parse<S extends PeerInfo>(line: string): S | undefined {
   return typeof found?.ringspun === 'string' ? found : undefined
 }
 
+/** Whether the peer's release is older than the previous one. */
+export function isTooOld(peer: PeerInfo): boolean {
+  return (peer.messages ?? 0) < oldestMessageVersion && compareReleases(peer, ownRelease) < 0
+}
+
+/** An old process reports `holder-version` only if the refusal names no client protocol that it knows. */
+export function refusalOfTooOld(): string {
+  return `${JSON.stringify({ ...ownRelease, clientProtocols: [], state: 'refused' })}\n`
+}
+
 /** Whether the two processes can use one cluster. */
 export function isCompatible(peer: PeerInfo): boolean {
   const { clientProtocols: theirs, runtime: runsOn = 'node' } = peer
   const hasProtocol = Array.isArray(theirs) && theirs.includes(clientProtocol)
-  return hasProtocol && runsOn === runtime && hasSameSerialization(peer)
+  return hasProtocol && !isTooOld(peer) && runsOn === runtime && hasSameSerialization(peer)
 }
 
 /** Whether each of the two processes can deserialize the messages of the other. */
@@ -165,6 +173,13 @@ export function refusedBy(dir: string, response: GreetingResponse): RingspunErro
       dir,
       holder,
     })
+  }
+  if (isTooOld(response)) {
+    const text = `the holder of ${dir} (process ${holder}) runs ringspun ${ringspun}, but ringspun ${version} shares a cluster only with the previous release and later ones`
+    return withRemedy(
+      new RingspunError('holder-version', text, { dir, holder, version: ringspun }),
+      `stop all processes that use the directory, run \`npx ringspun stop --dir DIR\`, and start them with ringspun ${version}. To avoid an outage, upgrade one release at a time`,
+    )
   }
   const { runtime: theirs = 'node' } = response
   if (theirs !== runtime) {

@@ -7,6 +7,7 @@
 // 2. `ringspun stop` applies the passed options, but puts writes at risk only if all processes ask for it.
 // 3. A process gets no weaker durability than its own, unless the bucket has its own setting.
 
+import { mayBePreviousDefault } from '../base/previous-release.js'
 import { attempt } from '../base/system/attempt.js'
 import type { ClusterOptions } from '../client/api/api.js'
 import { nodesMin } from '../client/arguments/default-sizes.js'
@@ -36,7 +37,7 @@ const fixedNames: readonly CommonName[] = ['n', 'conflicts', 'memory']
 /** A lower value of these can lose acknowledged writes. */
 const protectedNames: readonly CommonName[] = ['durability', 'dw', 'ttl']
 
-/** The options of one process. They are unknown if it runs an earlier release, or if the disk was full. */
+/** The options of one process. They are unknown if the disk was full. */
 export type PassedOptions = CommonOptions | 'unknown'
 
 export function commonOf(
@@ -92,8 +93,7 @@ export function optionsAfterExit(
   const known = processes.filter((passed) => passed !== 'unknown')
   const wanted = processes.map((passed) => (passed === 'unknown' ? running : resolve(passed, running.nodes)))
   let next = inherited(running)
-  // A holder of 0.9.0 reports 'siblings' even if no process has chosen that mode.
-  if (running.conflicts === 'siblings' && wanted.every((options) => options?.conflicts === undefined))
+  if (mayBePreviousDefault(running.conflicts) && wanted.every((options) => options?.conflicts === undefined))
     next = commonOf(next, (name) => name !== 'conflicts')
   for (const name of commonNames) {
     const isKept = fixedNames.includes(name) || wanted.some((options) => options?.[name] === running[name])

@@ -1,7 +1,7 @@
 // The file DIR/processes/options, in which a holder leaves the options for its successor. The process that
 // spawns the successor may never have been attached, or may have been blocked while the options changed.
 //
-// Invariant: the record counts only if the last holder has written it, because a holder of an earlier release
+// Invariant: the record counts only if the last holder has written it, because a holder on a full disk
 // writes none.
 
 import { readFileSync, writeFileSync } from 'node:fs'

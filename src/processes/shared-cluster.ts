@@ -5,6 +5,7 @@
 // Invariant: closing a handle ends everything that was created through it (buckets, caches, tiers, watches
 // and subscriptions), and nothing that was created through another handle.
 
+import { isPreviousHolder } from '../base/previous-release.js'
 import type { Millis } from '../base/units.js'
 import type { BucketProperties } from '../client/api/api.js'
 import { isCacheBucket } from '../client/arguments/keys.js'
@@ -78,8 +79,8 @@ export class SharedCluster extends AttachedCluster {
     if (this.isClosed) return
     const isNew = this.catalog.givenOf(name) === undefined
     super.useBucket(name, this.withDurability(name, properties))
-    // A holder of 0.9.0 gives a new bucket that is not exact its own defaults.
-    if (isNew && this.catalog.givenOf(name) !== undefined) this.useBucket(name, {})
+    if (isNew && isPreviousHolder(this.attachment.settings) && this.catalog.givenOf(name) !== undefined)
+      this.useBucket(name, {})
   }
 
   protected override async changeBucket(name: string, properties: Given): Promise<BucketProperties> {
@@ -111,7 +112,7 @@ export class SharedCluster extends AttachedCluster {
     )
   }
 
-  /** Call this after a change of holder: a server or an earlier release may have a weaker default. */
+  /** Call this after a change of holder: a server or the previous release may have a weaker default. */
   restoreDurability(): void {
     for (const name of this.durableBuckets) {
       try {

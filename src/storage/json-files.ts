@@ -13,7 +13,7 @@
 // Watchers such as nodemon restart an application whenever a *.json file changes. A file that changes at
 // every start is therefore *unwatched*: FILE is deleted, and the value lives in the two checksummed copies
 // FILE.new and FILE.spare. They are overwritten one at a time, which needs no free space, and FILE.new wins
-// if both are intact. Version 0.1.0 restores FILE from FILE.new, which makes the spare obsolete.
+// if both are intact.
 
 import {
   closeSync,

@@ -19,14 +19,8 @@ import type { Row, RowKey, Write } from './store.js'
 
 /** Must change whenever an object would get a different entry. Lists in a different format are rebuilt. */
 const format = 1
-/**
- * Since 0.7.0, key lists omit the deleted keys of buckets with siblings. Earlier releases ignore this byte of
- * the owner row, and remove it when they start. A new format would make a rollback rebuild every index.
- */
+/** A second part of the format, at the end of the owner row. */
 const revision = 1
-/** The key lists that transactions and snapshots wait for. Their buckets never have siblings. */
-const transactionPrefixes: readonly string[] = ['@commits\0', '@snapshots\0']
-const revisionAt = 17
 const writer = new Writer(256)
 const neverExpires = new Uint8Array(0)
 const entryAt = 5
@@ -41,7 +35,7 @@ export interface ListHeader {
   readonly built: number
   /**
    * The wall clock time of the last use, for an index that is no longer declared, and for a key list that
-   * only listings asked for. Releases before 0.5.0 keep such a key list like any other.
+   * only listings asked for.
    */
   readonly unusedSince?: Millis | undefined
 }
@@ -109,17 +103,10 @@ function pastPrefix(bound: string): RowKey | undefined {
 
 // -- headers and owner ------------------------------------------------------------------------------------
 
-/** Whether a release before 0.7.0 may give this list other entries. */
-export function dependsOnRevision({ prefix, fields }: ListHeader): boolean {
-  return fields.length === 0 && !transactionPrefixes.includes(prefix)
-}
-
 export function headerWrite(header: ListHeader): Write {
   const { id, prefix, fields, built, unusedSince } = header
-  // An earlier release takes such a list for unbuilt, and its build adds the entries of the deleted keys.
-  const progress = dependsOnRevision(header) ? { built: 0, builtInRevision: built } : { built }
   writer.reset()
-  writer.raw(Buffer.from(JSON.stringify({ id, prefix, fields, ...progress, unusedSince })))
+  writer.raw(Buffer.from(JSON.stringify({ id, prefix, fields, built, unusedSince })))
   return { row: headerRow(id), value: sealed(writer) }
 }
 
@@ -127,7 +114,7 @@ export function headerDeletion(id: number): Write {
   return { row: headerRow(id), value: undefined }
 }
 
-/** Throws `Malformed` if the row is not an intact header. */
+/** Throws `Malformed` if the row is not an intact header. Stored key lists may have `builtInRevision`. */
 export function decodeHeader({ row, value }: Row): ListHeader {
   const text = Buffer.from(unsealed(value)).toString()
   const { builtInRevision, ...header } = JSON.parse(text) as ListHeader & { builtInRevision?: number }
@@ -139,24 +126,20 @@ export function decodeHeader({ row, value }: Row): ListHeader {
  * The owner row names the incarnations that keep the lists up to date. A node writes it before its meta row,
  * so it names the previous incarnation too.
  */
-export function ownerWrite(previous: Incarnation, present: Incarnation, hasRevision: boolean = true): Write {
+export function ownerWrite(previous: Incarnation, present: Incarnation): Write {
   writer.reset()
   writer.u8(format)
   writer.f64(previous)
   writer.f64(present)
-  if (hasRevision) writer.u8(revision)
+  writer.u8(revision)
   return { row: ownerRow, value: sealed(writer) }
 }
 
 /** Throws `Malformed` if the row is corrupt. */
 export function isOwner(value: Uint8Array, incarnation: Incarnation): boolean {
   const reader = new Reader(unsealed(value))
-  return reader.u8() === format && [reader.f64(), reader.f64()].includes(incarnation)
-}
-
-/** Whether the lists that depend on the revision must be rebuilt. `isOwner` must have accepted the row. */
-export function hasOutdatedKeyLists(owner: Uint8Array): boolean {
-  return unsealed(owner)[revisionAt] !== revision
+  const isMaintained = reader.u8() === format && [reader.f64(), reader.f64()].includes(incarnation)
+  return isMaintained && reader.rest > 0 && reader.u8() === revision
 }
 
 function unsealed(value: Uint8Array): Uint8Array {

@@ -8,13 +8,12 @@ import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { awaitAddresses } from '../../dist/cli/serve/addresses.js'
 import { lineOf } from '../../dist/processes/greeting.js'
-import { lockFile, unlockFile } from '../../dist/storage/file-lock.js'
 import { isWindows } from '../support/platform.js'
 
 const never = new Promise(() => {})
 
 /** Takes a port, and listens in a directory as a process that reports these addresses. */
-async function start(releasing: (port: number) => number[] | undefined | 'silent') {
+async function start(releasing: (port: number) => number[] | 'silent') {
   const dir = mkdtempSync(join(tmpdir(), 'ringspun-'))
   const folder = join(dir, 'processes')
   mkdirSync(folder)
@@ -38,7 +37,7 @@ async function start(releasing: (port: number) => number[] | undefined | 'silent
       lines.push(text)
       taken.close()
     })
-  return { dir, port, taken, folder, lines, wait }
+  return { dir, port, taken, lines, wait }
 }
 
 describe.skipIf(isWindows)('an address that is in use', () => {
@@ -56,7 +55,6 @@ describe.skipIf(isWindows)('an address that is in use', () => {
   test.each([
     ['is not closing', () => []],
     ['is releasing another address', (port: number) => [port + 1]],
-    ['runs an earlier release, and has no standby', () => undefined],
   ])('is refused at once if the server of the directory %s', async (_, releasing) => {
     const { wait } = await start(releasing)
     await expect(wait()).rejects.toMatchObject({ code: 'address-in-use' })
@@ -77,12 +75,5 @@ describe.skipIf(isWindows)('an address that is in use', () => {
     })
     expect(await awaitAddresses(dir, [{ host: '127.0.0.1', port }], never, () => {})).toBe(true)
     expect(questions).toBe(3)
-  })
-
-  test('is awaited while a server of an earlier release has a standby loading', async () => {
-    const { folder, wait } = await start(() => undefined)
-    const lock = lockFile(join(folder, 'begin')) as number
-    onTestFinished(() => unlockFile(lock))
-    expect(await wait()).toBe(true)
   })
 })

@@ -3,12 +3,10 @@
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { chownSync, cpSync, existsSync, readdirSync, rmSync, statSync } from 'node:fs'
-import { connect } from 'node:net'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, onTestFinished, test } from 'vitest'
 import { Cluster } from '../../dist/index.js'
-import { ownRelease } from '../../dist/processes/greeting.js'
 import { stopHolder } from '../../dist/processes/reach-holder.js'
 import { temporary } from '../runtime/threads/cluster-helpers.js'
 import { nextHolder, sharedDirectory } from './members.js'
@@ -82,25 +80,6 @@ test('recreating an indexed bucket at every start changes no watched file after 
   }
   expect(seen[2]).toEqual(seen[1])
 })
-
-test.skipIf(process.platform === 'win32')(
-  'the readers are listed for an earlier release that takes over',
-  async () => {
-    const dir = sharedDirectory()
-    const folder = join(dir, 'processes')
-    const lists = () => readdirSync(folder).filter((name) => name.includes('readers'))
-    const first = await Cluster.open({ dir, nodes: 3, shared: true })
-    onTestFinished(() => first.close())
-    await expect.poll(lists, patient).toEqual(['lives-readers'])
-    const earlier = connect(join(folder, 'socket'))
-    earlier.write(`${JSON.stringify({ ...ownRelease, ringspun: '0.0.1', wants: 'attach' })}\n`)
-    await once(earlier, 'data')
-    const second = await Cluster.open({ dir, shared: { lingerMs: 0 } })
-    await expect.poll(lists, patient).toEqual(['readers.json'])
-    earlier.destroy()
-    await second.close()
-  },
-)
 
 test('a command that reads records no options, and an import creates an exact bucket', async () => {
   const dir = await closedDirectory()

@@ -56,7 +56,7 @@ test('unchanged code in a new folder takes over only when the old folder is dele
 
 test.each([
   ['a patch', { deployment: 'patched' }],
-  ['version 0.1.0', { ringspun: '0.1.0', deployment: undefined, installedAt: undefined }],
+  ['the previous release', { ringspun: '0.0.1', deployment: 'previous' }],
 ])("%s takes over only when the holder's own processes have left", (name, given) => {
   const { attach, invitedAfter } = startHolder()
   const leave = attach('own')

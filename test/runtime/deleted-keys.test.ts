@@ -1,24 +1,22 @@
 // The deleted keys of a bucket with siblings leave its key list, even if an earlier release built the list.
 
 import { expect, test } from 'vitest'
+import { Writer } from '../../dist/base/bytes.js'
+import { sealed } from '../../dist/base/crc.js'
 import { keyEntry } from '../../dist/core/indexing/terms.js'
 import type { World } from '../../dist/lab/sim/world.js'
-import {
-  decodeHeader,
-  entryWrite,
-  hasOutdatedKeyLists,
-  headerWrite,
-  listRow,
-  ownerRow,
-  ownerWrite,
-} from '../../dist/storage/list-rows.js'
+import { decodeHeader, entryWrite, headerWrite, listRow, ownerWrite } from '../../dist/storage/list-rows.js'
 import { decodeMeta, metaRow } from '../../dist/storage/meta.js'
-import type { Write } from '../../dist/storage/store.js'
-import { recordsBucket, snapshotsBucket } from '../../dist/transactions/ports.js'
 import { mustPut, nodeOf, startWorld, untilFlushed } from '../lab/sim/helpers.js'
 import { byPlace, expectRight, keys } from '../scenarios/ranges/helpers.js'
 
-const transactionPrefixes = [recordsBucket, snapshotsBucket].map((bucket) => `${bucket}\0`)
+const tombstone = entryWrite(listRow(1), keyEntry('deleted', 0), 0)
+
+function withChecksum(bytes: Uint8Array): Uint8Array {
+  const writer = new Writer(64)
+  writer.raw(bytes)
+  return sealed(writer)
+}
 
 function withDeletedKey() {
   const world = startWorld({ seed: 1, nodes: 3 })
@@ -37,77 +35,40 @@ test('a deleted key leaves the key list of a bucket with siblings', () => {
 })
 
 /** Stops the nodes, and gives node 1 the rows of a release whose key lists included deleted keys. */
-function downgrade(world: World, writes: readonly Write[] = []): void {
+function downgrade(world: World): void {
   untilFlushed(world)
   world.crash('process')
   const { disk } = nodeOf(world, 1)
   const meta = disk.rowsWithin('m', 'n').find(({ row }) => row === metaRow)
   const { incarnation } = decodeMeta(meta?.value as Uint8Array)
-  const tombstone = entryWrite(listRow(1), keyEntry('deleted', 0), 0)
-  disk.commit([tombstone, ownerWrite(incarnation, incarnation, false), ...writes], 'disk', () => {})
+  const { row, value } = ownerWrite(incarnation, incarnation)
+  const withoutRevision = withChecksum((value as Uint8Array).subarray(0, -5))
+  disk.commit([tombstone, { row, value: withoutRevision }], 'disk', () => {})
   world.pass(100)
 }
 
-test('a start replaces the key lists of an earlier release, and keeps its indexes and the lists of transactions', () => {
-  const { world, lists } = withDeletedKey()
+test.each([0, 1, 2, 5])('lists in the old format are rebuilt, also after a crash at %d ms', (crashMs) => {
+  const { world } = withDeletedKey()
   keys(world, byPlace)
-  for (const prefix of transactionPrefixes) keys(world, { prefix, r: 3 })
   downgrade(world)
+  if (crashMs > 0) {
+    world.spawn(1)
+    world.pass(crashMs)
+    world.crash('process')
+  }
   world.start()
-  expect(lists()).toMatchObject([
-    { id: 2, fields: byPlace.fields, isReady: true },
-    { id: 5, fields: [] },
-    ...transactionPrefixes.map((prefix, at) => ({ id: 3 + at, prefix, fields: [], isReady: true })),
-  ])
-  expect(keys(world)).toEqual(['kept'])
+  expect(keys(world, { r: 3 })).toEqual(['kept'])
+  world.pass(1_000)
+  expect(
+    nodeOf(world, 1)
+      .disk.rowsWithin('x', 'y')
+      .map(({ row }) => row),
+  ).not.toContain(tombstone.row)
   expectRight(world)
 })
 
-test.each(['the first start', 'a start that crashed while it replaced the list'])(
-  'the key list of an earlier release is rebuilt without a range after %s',
-  (start) => {
-    const { world, lists } = withDeletedKey()
-    downgrade(world)
-    const node = nodeOf(world, 1)
-    if (start !== 'the first start') {
-      world.spawn(1)
-      expect(world.runUntil(() => node.disk.peek(`${listRow(1)}\0`) === undefined)).toBe(true)
-      world.crash('process')
-      expect(hasOutdatedKeyLists(node.disk.peek(ownerRow) as Uint8Array)).toBe(true)
-    }
-    world.start()
-    world.pass(1_000)
-    expect(lists()).toMatchObject([{ fields: [], isReady: true, isAutomatic: false }])
-    // The owner row, the header and one entry.
-    expect(node.disk.rowsWithin('x', 'y')).toHaveLength(3)
-    expectRight(world)
-  },
-)
-
-test('the automatic key list of an earlier release is not rebuilt', () => {
-  const { world, lists } = withDeletedKey()
-  downgrade(
-    world,
-    lists().map((list) => headerWrite({ ...list, unusedSince: world.wall() })),
-  )
-  world.start()
-  world.pass(1_000)
-  expect(lists()).toEqual([])
-  expect(nodeOf(world, 1).disk.rowsWithin('x', 'y')).toEqual([])
-})
-
-test('an earlier release can read the owner row, so a rollback keeps the indexes', () => {
-  const earlier = [...(ownerWrite(1, 2, false).value as Uint8Array)].slice(0, -4)
-  expect([...(ownerWrite(1, 2).value as Uint8Array)].slice(0, earlier.length)).toEqual(earlier)
-})
-
-test.each([
-  ['builds a key list again', 'mail\0', [], 0],
-  ['keeps an index', 'mail\0', ['date'], 16],
-  ['keeps the list of images', `${snapshotsBucket}\0`, [], 16],
-])('a rollback %s', (_, prefix, fields, builtForEarlier) => {
-  const header = { id: 1, prefix, fields, built: 16 }
-  const { row, value } = headerWrite(header) as { row: string; value: Uint8Array }
-  expect(JSON.parse(Buffer.from(value.subarray(0, -4)).toString()).built).toBe(builtForEarlier)
-  expect(decodeHeader({ row, value })).toEqual(header)
+test("a key list keeps the progress that the previous release's header states", () => {
+  const header = { id: 1, prefix: 'mail\0', fields: [], built: 16 }
+  const value = withChecksum(Buffer.from(JSON.stringify({ ...header, built: 0, builtInRevision: 16 })))
+  expect(decodeHeader({ row: headerWrite(header).row, value })).toEqual(header)
 })

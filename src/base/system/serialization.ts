@@ -24,7 +24,7 @@ export function serialize(value: unknown): Buffer {
   return bytes
 }
 
-/** Also reads format 16, which ringspun 0.7.0 and earlier write on a Node.js that uses it. */
+/** Also reads format 16, which the stored files of regenerated Next.js routes may have. */
 export function deserialize(bytes: Uint8Array): unknown {
   if (formatOf(bytes) !== widenedFormat) return v8.deserialize(bytes)
   const relabeled = Buffer.from(bytes)

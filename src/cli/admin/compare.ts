@@ -7,9 +7,7 @@ import { type Option, optionLines, readArguments } from '../terminal/arguments.j
 import { print, printJson } from '../terminal/output.js'
 import { table } from '../terminal/table.js'
 
-interface ComparisonReport extends Omit<Comparison, 'lost' | 'keys'> {
-  /** Missing if the server runs an earlier release. */
-  readonly lost?: number
+interface ComparisonReport extends Omit<Comparison, 'keys'> {
   readonly keys: readonly { readonly bucket: string; readonly key?: string; readonly hex?: string }[]
 }
 

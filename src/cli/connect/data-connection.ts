@@ -96,14 +96,6 @@ const replyTimeoutMs: Millis = 120_000
 const partBytesMax = 2 * 1024 * 1024
 const lineFeed = Buffer.from('\n')
 
-/** Earlier servers do not report their rules. They check each line when they write it. */
-const loosestRules: BucketRules = {
-  valueBytesMax: limits.valueBytesMaxCeiling,
-  objectBytesMax: Number.POSITIVE_INFINITY,
-  conflicts: 'last-write-wins',
-  allowsDataTypes: true,
-}
-
 function checked<T>(reply: T | undefined): T {
   if (reply === undefined) throw new RingspunError('server-unreachable', unexpectedReply)
   return reply
@@ -136,15 +128,8 @@ async function openServer(server: Server): Promise<DataConnection> {
       }
     },
     async prepareImport(bucket, isExact) {
-      try {
-        const rules = parseReport('RS.IMPORT rules', await pipe.send(['RS.IMPORT', bucket]))
-        return { rules: withExact(checked(rules) as BucketRules, isExact), notes: [] }
-      } catch (error) {
-        if (!/wrong number of arguments/.test((error as Error).message)) asRingspunError(error)
-        const note =
-          'The server runs an earlier version, so sizes were not checked against its limits in advance'
-        return { rules: loosestRules, notes: [note] }
-      }
+      const rules = parseReport('RS.IMPORT rules', await send(['RS.IMPORT', bucket]))
+      return { rules: withExact(checked(rules) as BucketRules, isExact), notes: [] }
     },
     createExact: (bucket) => send(['RS.BUCKET', bucket, 'EXACT', 'yes']),
     makeExact: (bucket, keepLatest) => send(['RS.MAKEEXACT', bucket, ...(keepLatest ? ['KEEPLATEST'] : [])]),
@@ -219,7 +204,7 @@ async function attachToDirectory(
   const cluster = await openShared(options, false, remembered).catch((error: RingspunError) => {
     if (error.code !== 'holder-version') throw error
   })
-  // A holder of any release accepts commands.
+  // A holder with another client protocol or runtime still accepts commands.
   if (cluster === undefined) return openServer(holder)
   let operator: DataConnection | undefined
   return {

@@ -59,7 +59,7 @@ const plan = record('moved replicaMoves bytes balanceBefore balanceAfter', {
 })
 const comparison = record('partitions missing listed differing damaged mended bytes messages ms', {
   equal: boolean,
-  lost: optional(number),
+  lost: number,
   keys: list(record('', { bucket: string, key: optional(string), hex: optional(string) })),
 })
 const transfer = record('partition place giver receiver objects bytes tries', {
@@ -78,7 +78,7 @@ const shapes: Readonly<Record<string, Check>> = {
       record('owedKeys oldestOwedMs behindMs clockSkewMs', {
         lastError: optional(string),
         storedBytes: optional(number),
-        pauses: optional(list(record('', { reason: string, message: string }))),
+        pauses: list(record('', { reason: string, message: string })),
       }),
     ),
     decisions: optional(list(record('times', { at: timestamp, by: string, text: string }))),

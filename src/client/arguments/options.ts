@@ -264,9 +264,9 @@ export interface ClusterSettings {
   readonly gossipEveryMs: Millis
   readonly routing: 'client' | 'server'
   readonly timeout: Millis
-  /** True if the application has passed no `timeout`. A holder of an earlier release omits it. */
+  /** True if the application has passed no `timeout`. */
   readonly isTimeoutElastic?: boolean
-  /** The bucket defaults that the application has passed. A holder of 0.9.0 omits this. */
+  /** The bucket defaults that the application has passed. See `isPreviousHolder`. */
   readonly passed?: Partial<BucketProperties>
   /** Undefined without a home. `module` exports the home's settings, unless they were passed directly. */
   readonly home: { readonly module: string | undefined } | undefined

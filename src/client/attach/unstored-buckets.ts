@@ -7,6 +7,7 @@
 import { withQuorums } from '../../actors/current-quorums.js'
 import { RingspunError } from '../../base/errors.js'
 import { bucketOf } from '../../base/internal-key.js'
+import { isPreviousHolder } from '../../base/previous-release.js'
 import { attempt } from '../../base/system/attempt.js'
 import type { RequestId } from '../../base/units.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
@@ -33,7 +34,7 @@ interface PropertyChange {
   readonly properties: Given
   /** The bucket defaults of the calling program, which apply if the bucket is new. */
   readonly defaults: Given
-  /** The exact bucket that a holder of 0.9.0 is asked to create instead. It refuses if the bucket exists. */
+  /** The exact bucket that the previous release's holder is asked to create. It refuses if one exists. */
   proposal?: Given | undefined
   /** Set if the change only records the bucket, ahead of its first write. */
   readonly isWritten?: true
@@ -142,7 +143,7 @@ export class UnstoredBuckets implements UnstoredProperties {
     const name = bucketOf(message.key)
     const bucket = this.unstored.get(name)
     if (bucket === undefined || !this.holdsWrites(name)) return false
-    // A read waits only to keep its place behind a write, or for a holder of 0.9.0 to confirm the mode.
+    // A read waits only to keep its place behind a write, or for the holder to accept a proposal.
     if (message.type === 'get' && bucket.waiting.length === 0 && !bucket.changes[0]?.proposal) return false
     bucket.waiting.push(envelope.request)
     this.storeNext(name, bucket)
@@ -213,11 +214,9 @@ export class UnstoredBuckets implements UnstoredProperties {
     if (before !== undefined) keepQuorums(this.storedQuorums, name, before, after)
   }
 
-  /** A holder of 0.9.0 would give a new bucket siblings, and does not announce those without options. */
   private proposalFor(name: string, { properties: asked, defaults }: PropertyChange): Given | undefined {
     const { buckets } = this.ports
-    if (buckets.settings.passed !== undefined || isCacheBucket(name) || isManaged(name, asked))
-      return undefined
+    if (!isPreviousHolder(buckets.settings) || isCacheBucket(name) || isManaged(name, asked)) return undefined
     const first = buckets.drafts.propertiesOf(name, { asked: definedOf(asked), defaults })
     return first.exact && !asked.exact ? first : undefined
   }

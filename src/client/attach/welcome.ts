@@ -12,7 +12,7 @@ export function bucketsOf(settings: ClusterSettings, welcome: Welcome): Buckets 
   for (const [name, given] of welcome.buckets) buckets.reset(name, given, drafts.get(name))
   for (const name of welcome.frozen) buckets.frozen.add(name)
   for (const name of welcome.dropped) buckets.forget(name)
-  for (const [name, creation] of welcome.creations ?? []) buckets.creations.set(name, creation)
+  for (const [name, creation] of welcome.creations) buckets.creations.set(name, creation)
   return buckets
 }
 

@@ -30,7 +30,6 @@ export class BucketIdentity {
     const properties = core.current.propertiesOf(name)
     const creation = core.current.creationOf(name)
     if (creation === undefined) throw dropped(name, '')
-    // The number falls to 0 under a holder process of version 0.1.0, which does not record it.
     const lost = creation > this.creation ? lostProperty(this.properties, properties) : undefined
     if (lost !== undefined) throw dropped(name, `, and its successor has a different value for ${lost}`)
     this.creation = creation

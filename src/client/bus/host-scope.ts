@@ -24,8 +24,6 @@ const warnings = {
     `the queues in bucket ${name} exist only on this host. Use BullMQ's Redis backend to cover all hosts, or pass { home: 'none' } to bullmq if one host is intended`,
   condition: (name: string) =>
     `a condition, update or session renewal in the replicated bucket ${name} checks only this host's copy, so it can overwrite another host's concurrent write. Use a bucket with { exact: true, home: 'all' } to cover all hosts, or pass { exact: false } to cluster.bucket if this is intended`,
-  holder: (name: string) =>
-    `the holder process runs an earlier release, so the cache ${name} receives no invalidations from other hosts until that process is replaced`,
 }
 
 export type HostScoped = keyof typeof warnings

@@ -11,7 +11,7 @@ import type { ClusterBucket } from '../bucket/bucket.js'
 import { invalidationProperties, invalidationsBucket } from '../catalog/internal-buckets.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { valueBytesMaxOf } from '../home/value-limit.js'
-import { busOf, warnOfHostScope } from './host-scope.js'
+import { busOf } from './host-scope.js'
 import { type Invalidation, InvalidationLog, segmentTtl } from './invalidation-log.js'
 
 interface LogCluster {
@@ -42,7 +42,8 @@ function invalidationLogOf(cluster: LogCluster, cache: string): InvalidationLog 
 /** Called by the first thread that opens a cache with `home: 'all'` on the current nodes. */
 export function startSharing(cluster: LogCluster, cache: string): void {
   const { core } = cluster
-  if (busOf(core, 'a cache').state === undefined) warnOfHostScope(core, 'holder', cache)
+  // This throws if the cluster has no home.
+  busOf(core, 'a cache')
   invalidationLogOf(cluster, cache)
   // Existing entries may have missed invalidations: the host has not caught up yet, or ignored the log.
   core.current.caches.invalidations.raise([wholeSlot(`${cache}\0`)], 'stale', cacheWall())

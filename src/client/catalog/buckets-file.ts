@@ -57,13 +57,13 @@ interface FileSummary {
   readonly named?: true
   /** The file lists every bucket with objects. Releases that do not maintain the list remove this field. */
   readonly recorded?: true
-  /** The names whose entry only keeps a generation. Earlier releases take them for empty buckets. */
+  /** The names whose entry only keeps a generation. */
   readonly dropped?: readonly string[]
-  /** The creation number of each name that was ever dropped. Version 0.1.0 ignores and removes this field. */
+  /** The creation number of each name that was ever dropped. */
   readonly creations?: Readonly<Record<string, number>>
   /**
-   * The new quorums of the exact buckets that are still being copied. Releases before 0.10.0 would skip that
-   * copy, so the buckets' own entries hold interim quorums. Those releases ignore and remove this field.
+   * The new quorums of the exact buckets that are still being copied. The previous release would skip that
+   * copy, so the buckets' own entries hold interim quorums. That release ignores and removes this field.
    */
   readonly targets?: Readonly<Record<string, Given>>
 }
@@ -194,7 +194,6 @@ export class CatalogFiles extends CatalogReader {
       if (directory.readJson(file) === undefined) yield* directory.steps.writeJson(file, {})
       yield* directory.steps.need(generationsFeature)
     }
-    // Version 0.1.0 logs a repair when it finds the file unwatched, so a one-time change leaves it in place.
     if (isRoutine) yield* directory.steps.unwatch(file)
   }
 }

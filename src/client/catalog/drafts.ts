@@ -2,6 +2,7 @@
 //
 // Invariant: every thread asks the owning thread to end a draft before it sends the bucket's first write.
 
+import { isPreviousHolder } from '../../base/previous-release.js'
 import { attempt } from '../../base/system/attempt.js'
 import { isCacheBucket } from '../arguments/keys.js'
 import { type ClusterSettings, defaultsOf } from '../arguments/options.js'
@@ -10,7 +11,7 @@ import type { Given } from './given-properties.js'
 import { isManaged } from './internal-buckets.js'
 
 export class Drafts extends Map<string, Draft> {
-  /** False once a process of 0.9.0 has attached, which writes to a bucket with options without notice. */
+  /** False once a process has attached for which `mayBePreviousClient` is true. */
   mayHaveOptions = true
 
   constructor(
@@ -20,9 +21,9 @@ export class Drafts extends Map<string, Draft> {
     super()
   }
 
-  /** The properties of caches and managed buckets are fixed, and a holder of 0.9.0 knows no drafts. */
+  /** The properties of caches and managed buckets are fixed. */
   appliesTo(name: string, asked?: Given): boolean {
-    return this.settings.passed !== undefined && !isCacheBucket(name) && !isManaged(name, asked)
+    return !isPreviousHolder(this.settings) && !isCacheBucket(name) && !isManaged(name, asked)
   }
 
   /** Returns the properties that a new bucket would be stored with, or throws. */

@@ -19,7 +19,7 @@ export interface HomeState {
   /** Missing if the holder runs 0.9.0 or earlier. */
   readonly isStarting?: boolean
   /** Missing if the holder process runs a release without a bus. */
-  readonly bus?: BusState | undefined
+  readonly bus: BusState
 }
 
 /** The response to a process that is closing. */

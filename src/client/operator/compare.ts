@@ -34,7 +34,7 @@ export async function compareReplicas(
   const begun = now()
   const asked = checkWaitOptions(options)
   const until = begun + (asked ?? Math.max(comparisonMsDefault, core.current.timeoutMs))
-  // The requests below report an abort, a timeout or a closed cluster. An older holder has nothing to finish.
+  // The requests below report an abort, a timeout or a closed cluster.
   if (prepare) await within(prepare(), { ms: until - begun, signal }).catch(() => {})
   let sum = emptyReport
   let missing = 0

@@ -5,6 +5,7 @@
 // follows. Events in flight are lost when a node dies, so `missed` is called then, and again when the node's
 // next incarnation starts reporting.
 
+import { abilities } from '../../base/previous-release.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import type { NodeState, NodesChanged, NodeView } from '../../core/protocol/nodes.js'
 import type { Follow, SubscriberCount } from '../../core/protocol/watch.js'
@@ -98,7 +99,7 @@ export class Follower {
       isWhole,
       watched: this.subscriptions.watched(),
       subscribers,
-      readsEffects: true,
+      ...abilities.follow,
     }
   }
 

@@ -19,7 +19,7 @@ export type ChangeEffect = 'changed' | 'unchanged' | 'unknown' | 'sibling-expire
 /** A change reported by one replica: this version of the key has been stored or has expired there. */
 export interface ReportedChange {
   readonly kind: ChangeKind
-  /** The default is 'changed', which is all that releases before 0.7.0 can write or read. */
+  /** The default is 'changed'. */
   readonly effect?: ChangeEffect
   readonly key: Key
   /** The replica's node or, for a hint, its owner. */

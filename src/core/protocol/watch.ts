@@ -40,7 +40,7 @@ export interface Follow {
   /** All buckets that the client watches, each with a key prefix. */
   readonly watched: readonly (readonly [bucket: string, prefix: string, how: WatchedAs])[]
   readonly subscribers: readonly SubscriberCount[]
-  /** Whether the client can decode the effect of a change (changes-codec.ts). Absent before 0.7.0. */
+  /** See base/previous-release.ts. */
   readonly readsEffects?: boolean
 }
 

@@ -1,8 +1,8 @@
 // Stores the replicator's checkpoint. It changes every second, so it lives in home.checkpoint, which file
 // watchers such as nodemon ignore. home.json names that file, and is written once.
 //
-// Earlier releases know only home.json. They find a checkpoint without progress there, and compare all keys
-// with the home. Their first write removes the reference, which makes home.checkpoint obsolete.
+// home.json holds a checkpoint without progress, so a host that has lost home.checkpoint compares all keys
+// with the home. A home.json without the reference is itself the checkpoint.
 
 import { type HostRecord, hostText, parseHostText } from '../../replication/record.js'
 import type { DataDirectory } from '../../storage/data-directory.js'

@@ -60,7 +60,7 @@ function writeStats(writer: Writer, stats: PartitionStats, expiresFrom: Millis):
   writer.varint(keys)
   writer.varint(expires)
   writer.f64(expirySum)
-  // Earlier releases read a byte count here, which they never use.
+  // This field is unused.
   writer.f64(0)
   writer.f64(high)
   writer.f64(low)

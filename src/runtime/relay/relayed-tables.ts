@@ -4,7 +4,7 @@
 import type { Millis } from '../../base/units.js'
 import { type CacheField, CacheOptionsTable } from '../shared/cache-options.js'
 import { Generations } from '../shared/generations.js'
-import { type How, Invalidations, legacySlot } from '../shared/invalidations.js'
+import { foldedSlot, type How, Invalidations } from '../shared/invalidations.js'
 import type { RelayToHolder } from './messages.js'
 
 type Post = (message: RelayToHolder) => void
@@ -14,7 +14,7 @@ export class RelayedInvalidations extends Invalidations {
     memory: SharedArrayBuffer,
     private readonly process: string,
     private readonly post: Post,
-    private readonly isPortable: boolean,
+    private readonly foldsNamespaces: boolean,
   ) {
     super(memory)
   }
@@ -31,9 +31,9 @@ export class RelayedInvalidations extends Invalidations {
     super.startAbove(number)
   }
 
-  /** A holder of another release may have no slots for namespaces. */
+  /** A kept cache stores the row of the raised slot, so it must be the slot that the holder reports. */
   override slotToClear(slot: number): number {
-    return this.isPortable ? legacySlot(slot) : slot
+    return this.foldsNamespaces ? foldedSlot(slot) : slot
   }
 
   override raise(slots: readonly number[], how: How, wall: Millis): number {

@@ -9,7 +9,7 @@ import { threadsMax } from '../../core/protocol/address.js'
 import { CacheOptionsTable } from '../shared/cache-options.js'
 import { DeciderTable } from '../shared/decider-table.js'
 import { Generations } from '../shared/generations.js'
-import { Invalidations, KnownInvalidations, legacySlot } from '../shared/invalidations.js'
+import { Invalidations, KnownInvalidations } from '../shared/invalidations.js'
 import { LockTable } from '../shared/lock-table.js'
 import { SnapshotTable } from '../shared/snapshot-table.js'
 import type { StatusTable } from '../shared/status-table.js'
@@ -53,8 +53,6 @@ export class TableWatch {
     private readonly status: StatusTable,
     private readonly thread: NodeId,
     private readonly leases: Leases,
-    /** True for a client of another release, which may have no slots for namespaces. */
-    private readonly isPortable = false,
   ) {
     this.generations = new Generations(shared.generations)
     this.locks = new LockTable(shared.locks)
@@ -131,9 +129,7 @@ export class TableWatch {
     const { invalidations, lastInvalidation } = this
     const { last } = invalidations
     const rows: (readonly [number, Uint8Array])[] = []
-    invalidations.changedSince(this.knownInvalidations, (slot) =>
-      rows.push([this.isPortable ? legacySlot(slot) : slot, invalidations.row(slot)]),
-    )
+    invalidations.changedSince(this.knownInvalidations, (slot) => rows.push([slot, invalidations.row(slot)]))
     if (last === lastInvalidation && rows.length === 0) return undefined
     this.lastInvalidation = last
     return { lastInvalidation: last, invalidations: rows }

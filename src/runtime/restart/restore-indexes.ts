@@ -3,7 +3,7 @@
 //
 // Invariant: indexes are kept only if every write of an object row since they were built has maintained them.
 // Otherwise all of them are deleted before the node writes its meta row, and are rebuilt later. That happens
-// after an earlier release has used the store, after the store has lost data, and if a partition is marked
+// if they have an older format, after the store has lost data, and if a partition is marked
 // unsound, which means that its rows were written outside the journal or could not be read.
 
 import { onlyMalformed } from '../../base/bytes.js'
@@ -15,10 +15,6 @@ import type { ObjectBuffer } from '../../storage/buffer/object-buffer.js'
 import {
   allListRows,
   decodeHeader,
-  dependsOnRevision,
-  hasOutdatedKeyLists,
-  headerDeletion,
-  headerWrite,
   isHeaderRow,
   isOwner,
   listIdOfRow,
@@ -54,7 +50,7 @@ type Found = (indexes: readonly Index[] | undefined) => void
 interface StoredLists {
   /** In the order of their numbers. */
   readonly indexes: Index[]
-  /** The numbers of the indexes that are outdated, or whose deletion was interrupted. */
+  /** The numbers of the indexes whose deletion was interrupted. */
   readonly dropped: number[]
   /** The highest number that has any row. */
   readonly lastId: number
@@ -85,20 +81,16 @@ export function restoreIndexes(
     if (hasLostData || !isMaintained(first, meta)) return found(undefined)
     store.walk(unsoundBounds.after, unsoundBounds.before, 1, (failure, marks) => {
       if (failure !== undefined || marks.length > 0) found(undefined)
-      else restoreMaintained(sources, hasOutdatedKeyLists((first as Row).value), found)
+      else restoreMaintained(sources, found)
     })
   })
 }
 
-function restoreMaintained(sources: IndexSources, areKeyListsOutdated: boolean, done: Found): void {
-  const restore = (lists: StoredLists | undefined) => {
+function restoreMaintained(sources: IndexSources, done: Found): void {
+  readHeaders(sources, { indexes: [], dropped: [], lastId: 0 }, (lists) => {
     const last = lists?.indexes.at(-1)
     if (lists === undefined || last === undefined) return done(undefined)
     resumeDeletions(sources, lists.dropped, last.id, () => restoreChanges(sources, lists.indexes, done))
-  }
-  readHeaders(sources, { indexes: [], dropped: [], lastId: 0 }, (lists) => {
-    if (lists !== undefined && areKeyListsOutdated) replaceKeyLists(sources, lists, restore)
-    else restore(lists)
   })
 }
 
@@ -130,29 +122,6 @@ function readHeaders(sources: IndexSources, lists: StoredLists, done: ListsFound
     }
     readHeaders(sources, { ...lists, lastId }, done)
   })
-}
-
-/**
- * Drops the key lists of an earlier release. Each list that a range has used gets an unbuilt successor, which
- * the node builds in the background. One commit exchanges the headers, so a crash forgets no list.
- */
-function replaceKeyLists(sources: IndexSources, lists: StoredLists, done: ListsFound): void {
-  const { store, full } = sources
-  const outdated = lists.indexes.filter(dependsOnRevision)
-  // On a full disk, the old headers stay, and a later start replaces them.
-  const used = full === undefined ? outdated.filter(({ isAutomatic }) => !isAutomatic) : []
-  const successors = used.map(
-    ({ prefix, fields }, at) =>
-      new Index({ id: lists.lastId + 1 + at, prefix, fields, built: 0 }, true, sources.lists),
-  )
-  const replaced = {
-    indexes: [...lists.indexes.filter((index) => !dependsOnRevision(index)), ...successors],
-    dropped: [...lists.dropped, ...outdated.map(({ id }) => id)],
-    lastId: lists.lastId + successors.length,
-  }
-  if (successors.length === 0) return done(replaced)
-  const writes = [...outdated.map(({ id }) => headerDeletion(id)), ...successors.map(headerWrite)]
-  store.commit(writes, 'os', (error) => done(error === undefined ? replaced : undefined))
 }
 
 /**

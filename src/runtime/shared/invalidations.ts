@@ -18,7 +18,6 @@ export const wholeSlots = 4_096
 export const tagSlots = 65_536
 /** The slots for keys whose deletion the store could not confirm. There are few such keys, if any. */
 const keySlots = 4_096
-/** Releases before 0.5.0 have only the slots above, and give a namespace the slot of a whole cache. */
 const commonSlots = wholeSlots + tagSlots + keySlots
 /** The slots for namespaces form this many banks of `wholeSlots` each. */
 const namespaceBanks = 16
@@ -78,8 +77,8 @@ export function markerSlot(bits: number): number {
   return (1 << 28) | bits
 }
 
-/** Returns the slot that earlier releases use instead of this one. It differs only for a namespace. */
-export function legacySlot(slot: number): number {
+/** Folds a namespace's slot onto the slots of whole caches, as in its stored forms. Other slots stay. */
+export function foldedSlot(slot: number): number {
   return slot < commonSlots ? slot : (slot - commonSlots) % wholeSlots
 }
 
@@ -88,27 +87,27 @@ function bankOf(slot: number): number {
   return slot < commonSlots ? 0 : 1 + Math.floor((slot - commonSlots) / wholeSlots)
 }
 
-function slotInBank(legacy: number, bank: number): number {
-  const isNamespace = legacy < wholeSlots && bank >= 1 && bank <= namespaceBanks
-  return isNamespace ? commonSlots + (bank - 1) * wholeSlots + legacy : legacy
+function slotInBank(folded: number, bank: number): number {
+  const isNamespace = folded < wholeSlots && bank >= 1 && bank <= namespaceBanks
+  return isNamespace ? commonSlots + (bank - 1) * wholeSlots + folded : folded
 }
 
-/** Names a slot on disk. Its bank is the count of leading zeros, so earlier releases read the legacy slot. */
+/** Names a slot on disk. Its bank is the count of leading zeros before its folded slot. */
 export function slotToText(slot: number): string {
-  return '0'.repeat(bankOf(slot)) + legacySlot(slot)
+  return '0'.repeat(bankOf(slot)) + foldedSlot(slot)
 }
 
 export function slotFromText(text: string): number {
-  const legacy = Number(text)
-  return slotInBank(legacy, text.length - String(legacy).length)
+  const folded = Number(text)
+  return slotInBank(folded, text.length - String(folded).length)
 }
 
 /**
- * Names the slots of one invalidation for other hosts. A namespace is sent as its legacy slot, followed by
- * its bank as a tag's slot. Earlier releases invalidate both, and never send such a pair themselves.
+ * Names the slots of one invalidation for other hosts. A namespace is sent as its folded slot, followed by
+ * its bank as a tag's slot. No other invalidation consists of such a pair.
  */
 export function slotsToLog(slots: readonly number[]): readonly number[] {
-  return slots.flatMap((slot) => (slot < commonSlots ? slot : [legacySlot(slot), wholeSlots + bankOf(slot)]))
+  return slots.flatMap((slot) => (slot < commonSlots ? slot : [foldedSlot(slot), wholeSlots + bankOf(slot)]))
 }
 
 export function slotsFromLog(logged: readonly number[]): readonly number[] {

@@ -79,14 +79,6 @@ test('concurrent calls without a key get their own results, and log one warning'
   ])
 })
 
-test('delete also removes the entry that version 0.3.0 has stored for an instance', async () => {
-  const cache = cluster.cache('upgrade')
-  const key = 'find(kZKjYToxk6NVUkypYXJndW1lbnRzAA)'
-  await cache.set(key, 'old')
-  expect(await cache.cached((url: URL) => url.href, { name: 'find' }).delete(new URL('a:1'))).toBe(true)
-  expect(await cache.get(key)).toBeUndefined()
-})
-
 const classSource = fc
   .tuple(
     fc.constantFrom('', 'Query', 'Other'),
@@ -139,10 +131,10 @@ class AccountId {
     return this.text
   }
 }
-/** The key under which version 0.4.0 stores both `find('a')` and `find(new AccountId('a'))`. */
+/** The key under which old disks and tiers have both `find('a')` and `find(new AccountId('a'))`. */
 const ambiguousKey = 'find(kZGhYQ)'
 
-test('a value or failure of version 0.4.0 is not served, but its delete still works', async () => {
+test('a stored value or failure without the tag is not served, but its delete still works', async () => {
   const cache = (await openCluster({ threads: 0 })).cache('ambiguous', { retryAfter: 60_000 })
   let calls = 0
   const find = cache.cached((_: unknown) => ++calls, { name: 'find' })

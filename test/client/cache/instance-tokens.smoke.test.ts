@@ -1,7 +1,6 @@
 // Tests the tokens through which a memoized `delete` reaches the results for class instances.
 
 import { expect, test } from 'vitest'
-import { dataTag } from '../../../dist/client/cache/loading/internal-tags.js'
 import { clock } from '../../../dist/client/testing/testing.js'
 import { cacheWall } from '../../../dist/runtime/threads/clock.js'
 import { openSmall } from '../helpers.js'
@@ -49,13 +48,11 @@ test('a delete invalidates nothing, here or in the tier, and reports its own res
   expect([await find(id), await find(other)]).toEqual([3, 2])
 })
 
-test('a lost token causes a miss, and so does the tag that version 0.5.0 invalidates', async () => {
+test('a lost token causes a miss', async () => {
   const { cache, find } = await open()
   await find(id)
   expect(await cache.delete(tokenKey)).toBe(true)
   expect(await find(id)).toBe(2)
-  await cache.invalidate(dataTag(dataKey), 'gone')
-  expect(await find(id)).toBe(3)
 })
 
 test('concurrent first calls share one token and one load', async () => {

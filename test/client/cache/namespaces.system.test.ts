@@ -32,7 +32,7 @@ test('an invalidation affects its own namespace and nested ones, but no others',
   expect(await afterInvalidationBy(cache)).toEqual([false, false, false, false])
 })
 
-test('clearing a namespace spares the cache that has its legacy slot, even after a restart', async () => {
+test('clearing a namespace spares the cache that has its folded slot, even after a restart', async () => {
   expect(wholeSlot('users\0\0user-4494\0')).toBe(wholeSlot('pages\0'))
   const dir = folderOfFile('ringspun-namespaces-')
   for (const isFirstRun of [true, false]) {

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest'
 import { randomBelow, seededRandom } from '../../../dist/base/random.js'
 import { RowSizes } from '../../../dist/runtime/cache-disk/row-sizes.js'
-import { cacheSizesRow, cacheUsageRow } from '../../../dist/storage/meta.js'
+import { cacheSizesRow } from '../../../dist/storage/meta.js'
 import { bucket, CacheNode, keysOf } from './cache-node.js'
 
 const row = cacheSizesRow(bucket)
@@ -80,14 +80,6 @@ test('a count is exact although rows change while it reads outdated pages', () =
       expect(sizes.bytes.total).toBe(counted.reduce((sum, each) => sum + (each?.entry.bytes ?? 0), 0))
     }
   }
-})
-
-test('a graceful shutdown saves the sizes for a rollback, unless they are incomplete', () => {
-  const cache = new CacheNode().set(['a'])
-  cache.node.dispatcher.engine.journal.drain(() => {})
-  const saved = JSON.parse(Buffer.from(cache.pass(50).node.disk.peek(cacheUsageRow)).toString())
-  expect(saved.caches).toMatchObject([[bucket, { bins: [[expect.any(Number), cache.bytes]] }]])
-  expect(cache.crash([{ row, value: undefined }]).cacheDisk.usage.lastRows(1)).toEqual([])
 })
 
 test('a count that is too high is corrected, and changes no value', () => {

@@ -1,7 +1,7 @@
 // Tests how a socket client renews its leases and polls those of other loads.
 
 import { setImmediate } from 'node:timers/promises'
-import { expect, test, vi } from 'vitest'
+import { expect, test } from 'vitest'
 import { checkLeases } from '../../../dist/runtime/relay/lease-checks.js'
 import { RelayedLeases } from '../../../dist/runtime/relay/relayed-leases.js'
 import { createLeases, Leases } from '../../../dist/runtime/threads/leases.js'
@@ -9,15 +9,15 @@ import { createLeases, Leases } from '../../../dist/runtime/threads/leases.js'
 const longMs = 600_000
 
 /** Connects a client to a table of leases. `respond` lets the holder answer the oldest request. */
-function connect(holderChecksLeases = true) {
+function connect() {
   const table = new Leases(createLeases(), 1, 1, () => true)
   const asked = []
   const ask = (request) => new Promise((resolve) => asked.push({ request, resolve }))
-  const client = new RelayedLeases(ask, () => {}, holderChecksLeases)
+  const client = new RelayedLeases(ask, () => {})
   const respond = async () => {
     await setImmediate()
     const { request, resolve } = asked.shift()
-    resolve(request.type === 'check-leases' ? checkLeases(table, request) : true)
+    resolve(checkLeases(table, request))
     await setImmediate()
   }
   const take = (low: number, stallMs: number) => table.take({ low, high: 0 }, longMs, stallMs)
@@ -51,17 +51,4 @@ test('renewals do not pile up while the holder hangs, and the last one is sent w
   void client.beginStoring(storing, longMs, 1)
   await respond()
   expect([...asked.at(-1).request.stallsMs]).toEqual([20])
-})
-
-test('a holder of an earlier release receives a request for each lease', async () => {
-  const { client, asked, respond, take } = connect(false)
-  const [lease, onStalled] = [take(1, longMs), vi.fn()]
-  client.revokeIfStalled(lease, onStalled)
-  client.renew(lease, 5)
-  expect(asked.map(({ request }) => request)).toEqual([
-    { type: 'revoke-if-stalled', lease },
-    { type: 'renew', lease, stallMs: 5 },
-  ])
-  await respond()
-  expect([onStalled.mock.calls.length, client.isStoring(lease)]).toEqual([1, undefined])
 })

@@ -32,7 +32,7 @@ function startTables(isPortable = false, relayOptions = {}) {
   const shared = createSharedState(ring, 4 * 1024 * 1024)
   const status = new StatusTable(shared.status, shared.counters)
   const leases = new Leases(shared.leases, client, 1, () => true)
-  const watch = new TableWatch(shared, status, client, leases, isPortable)
+  const watch = new TableWatch(shared, status, client, leases)
   const news = watch.take() ?? {}
   const start = structuredClone({
     nodes: [],
@@ -192,13 +192,17 @@ test('the leases for which a client waits are checked once for the requests that
   relay.close()
 })
 
-test.each([true, false])('a namespace uses its legacy slot only between releases: %s', (isPortable) => {
-  const { watch, relay, tables } = startTables(isPortable)
-  const expected = isPortable ? wholeSlot('a') : namespaceSlot('a')
-  tables.invalidations.raise([namespaceSlot('a')], 'gone', 1)
-  relay.receive({ type: 'relay-news', news: watch.take(), frames: undefined })
-  expect(relay.invalidations.isGone(expected, 0)).toBe(true)
-  expect(relay.invalidations.hasKeys).toBe(false)
-  expect(relay.invalidations.slotToClear(namespaceSlot('a'))).toBe(expected)
-  relay.close()
-})
+test.each([true, false])(
+  'a client folds a namespace only for the previous release: %s',
+  (foldsNamespaces) => {
+    const { watch, relay, tables } = startTables(true, { foldsNamespaces })
+    tables.invalidations.raise([namespaceSlot('a')], 'gone', 1)
+    relay.receive({ type: 'relay-news', news: watch.take(), frames: undefined })
+    expect(relay.invalidations.isGone(namespaceSlot('a'), 0)).toBe(true)
+    expect(relay.invalidations.isGone(wholeSlot('a'), 0)).toBe(false)
+    expect(relay.invalidations.hasKeys).toBe(false)
+    const cleared = foldsNamespaces ? wholeSlot('a') : namespaceSlot('a')
+    expect(relay.invalidations.slotToClear(namespaceSlot('a'))).toBe(cleared)
+    relay.close()
+  },
+)

@@ -1,4 +1,4 @@
-// A namespace's slot is stored and sent in forms that earlier releases read as their own slot for it.
+// A namespace's slot is stored and sent in forms that start with its folded slot.
 
 import { expect, test } from 'vitest'
 import {
@@ -23,7 +23,7 @@ test('every kind of slot survives the disk and the log between hosts', () => {
   expect(slotsFromLog(slotsToLog([4_096, 4_097]))).toEqual([4_096, 4_097])
 })
 
-test('an earlier release reads both forms as the slot that it gives the namespace', () => {
+test('both forms start with the folded slot of the namespace', () => {
   const isUnderstood = (name: string) => {
     const slot = namespaceSlot(name)
     const logged = slotsToLog([slot])

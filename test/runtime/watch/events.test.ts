@@ -10,10 +10,7 @@ import type { World } from '../../../dist/lab/sim/world.js'
 import { copyAt, mustGet, mustPut, startWorld, takeDown, untilFlushed } from '../../lab/sim/helpers.js'
 
 /** Returns a function that waits, and then takes the types of the events so far. */
-function watch(
-  world: World,
-  { readsEffects = true, alsoCopied = undefined as BucketWatch['emit'] | undefined } = {},
-) {
+function watch(world: World, { alsoCopied = undefined as BucketWatch['emit'] | undefined } = {}) {
   const timing = { now: () => world.now(), after: () => {}, every: () => () => {} }
   const watches = new BucketWatches(world.generations, () => 2, timing)
   const types: string[] = []
@@ -27,7 +24,6 @@ function watch(
     isWhole: true,
     watched: watches.watched(),
     subscribers: [],
-    readsEffects,
   } as const
   const from = singleAddress('client', 0)
   for (const node of world.nodes.keys())
@@ -166,11 +162,4 @@ test('the replicator learns of the delete of a missing key, which another host m
   const events = watch(world, { alsoCopied: ({ type }) => replicated.push(type) })
   write({ change: 'delete' })
   expect([events(), replicated]).toEqual([[], ['delete']])
-})
-
-test('a client of an earlier release receives changes without the effect, which it cannot decode', () => {
-  const { world, write } = start()
-  const events = watch(world, { readsEffects: false })
-  write({ change: 'delete' })
-  expect(events()).toEqual(['delete'])
 })

@@ -11,7 +11,7 @@ import type { KeyInput } from '../../api/api.js'
 import type { ClusterCore } from '../../cluster/core.js'
 import type { CacheGetOptions, Load } from '../api/api.js'
 import type { CacheContext, Call } from '../loading/context.js'
-import { dataTag, type InternalOptions, internalTag } from '../loading/internal-tags.js'
+import { type InternalOptions, tokenLoad } from '../loading/internal-tags.js'
 import { Misses } from '../loading/misses.js'
 import { parseToken, ResultToken, tokenBytes } from '../loading/result-token.js'
 import { peek } from '../reads/hits.js'
@@ -61,8 +61,7 @@ export class InstanceTokens<T> {
     const { graceMs, totalMs } = this.resultTimes(options)
     // A token must outlive its results, so it is renewed halfway through twice their lifetime.
     const times = { ttl: 2 * totalMs, stale: 0, grace: graceMs }
-    const tag = dataTag(keys.prefix + dataKey)
-    const own: InternalOptions = { ...times, signal: options.signal, [internalTag]: tag }
+    const own: InternalOptions = { ...times, signal: options.signal, [tokenLoad]: true }
     const loaderKey = tokenKeyOf(dataKey)
     const call: Call<unknown> = {
       stored: keys.storedKey(loaderKey),

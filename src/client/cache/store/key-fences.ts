@@ -2,8 +2,7 @@
 // share the key slots, so a fence also raises one of the cache's own tags, and applies only where both are
 // raised. A burst of failed writes therefore spares the other caches.
 //
-// Invariant: earlier releases lose no invalidation. They honor every raised key slot, and raise theirs as
-// 'gone', which applies to all caches here too.
+// Invariant: a key slot that is raised as 'gone' applies to all caches.
 
 import { type Invalidations, keySlot, tagSlot } from '../../../runtime/shared/invalidations.js'
 import { cacheWall } from '../../../runtime/threads/clock.js'

@@ -33,7 +33,7 @@ export class Seeding {
   }
 
   get checkpoint(): Checkpoint {
-    return { joins: [...this.buckets], seeding: this.list('absent', 'empty') }
+    return { joins: [...this.buckets] }
   }
 
   get announcement(): Announcement {
