@@ -1,7 +1,7 @@
 // The directories, backups and exports of every release open with all their values and modes, under today's
 // defaults. test/fixtures/releases has the data.
 
-import { readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { restoreTo } from '../../dist/cli/recovery/restore.js'
@@ -49,6 +49,27 @@ describe.each(availableStores)('with %s', (store) => {
     await expectWritable(second)
   })
 })
+
+/** Each of these has old formats that the other lacks. */
+const oldest = releasesWith('rocksdb').filter(({ commit }) => ['21d2bd0', 'f99f26ab'].includes(commit))
+
+test.each(oldest)(
+  'an upgrade from $commit is repeated if a crash leaves the old catalog',
+  async (release) => {
+    const dir = unpacked(release.rocksdb)
+    const file = join(dir, 'buckets.json')
+    const stored = JSON.parse(readFileSync(file, 'utf8'))
+    // The stores are then upgraded, but no step's result is in the catalog.
+    for (let crashes = 0; crashes < 2; crashes++) {
+      writeFileSync(file, JSON.stringify({ ...stored, orders: { ...stored.orders, n: 5 } }))
+      rmSync(`${file}.new`, { force: true })
+      const cluster = await open(dir)
+      if (crashes === 1) await expectWhole(cluster, release)
+      await cluster.close()
+      expect(JSON.parse(readFileSync(file, 'utf8'))).toMatchObject({ orders: { n: 3 }, late: {} })
+    }
+  },
+)
 
 test.each(releasesWith('backup'))('a backup and an export of $commit are read whole', async (release) => {
   const [file, dir] = [join(temporary(), 'backup'), join(temporary(), 'restored')]

@@ -33,7 +33,7 @@ const exactFeature = 'exact'
 /** Required once an exact bucket has a home. Older versions would report such a bucket as corrupt. */
 const exactHomeFeature = 'exact-home'
 
-/** What the catalog knows of every bucket with objects. Earlier releases left it `partial` (migration.ts). */
+/** What the catalog knows of every bucket with objects. An old one is `partial` (upgrade-steps.ts). */
 export type Coverage = 'partial' | 'names' | 'modes'
 
 interface StoredCatalog {

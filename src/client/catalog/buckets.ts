@@ -92,7 +92,7 @@ export class Buckets {
   /** The explicitly given properties. Defaults are not stored, as the next open may use different ones. */
   private readonly given = new Map<string, Given>()
   private readonly effective = new Map<string, BucketProperties>()
-  /** Only the migration changes this (migration.ts). */
+  /** Only an upgrade step changes this (upgrade-steps.ts). */
   coverage: Coverage = 'names'
   /** The buckets that need not be recorded before a write. */
   private recorded = new Set<string>()

@@ -17,6 +17,7 @@ import {
   defaultNames,
   effectiveDefaults,
 } from '../arguments/options.js'
+import { upgrade } from './upgrade-steps.js'
 
 const file = 'options.json'
 const names = ['memory', 'valueBytesMax', 'reapAfterMs', ...defaultNames] as const
@@ -30,7 +31,7 @@ export interface Overrides {
 }
 
 interface OptionsFile extends Recorded {
-  /** Version 0.1.0 records only explicit options, and removes this field. */
+  /** An old record lacks this field, and has only the options that were passed. */
   readonly effective?: true
   readonly overrides?: Overrides
 }
@@ -47,7 +48,9 @@ function pick<T extends object, K extends keyof T>(from: T, keys: readonly K[]):
 
 function read(dir: string): OptionsFile {
   const json = attempt(() => readJson(join(dir, file)))
-  return typeof json === 'object' && json !== null ? json : {}
+  const record: OptionsFile = typeof json === 'object' && json !== null ? json : {}
+  upgrade('options', record)
+  return record
 }
 
 function write(directory: DataDirectory, record: OptionsFile): void {
@@ -66,23 +69,11 @@ export function recordOverrides(directory: DataDirectory, overrides: Overrides):
   write(directory, { ...found, overrides: { ...found.overrides, ...overrides } })
 }
 
-/**
- * The commands of version 0.1.0 recorded last-write-wins for applications that used siblings. That guess came
- * without `memory`, `r` and `w`, or with all three after a change of holder. An application's own choice can
- * look the same, but assuming siblings loses no write.
- */
-function mayBeGuessed(record: OptionsFile): boolean {
-  if (record.effective === true || record.conflicts !== 'last-write-wins') return false
-  const others = [record.memory, record.r, record.w]
-  return others.every((value) => value === undefined) || !others.includes(undefined)
-}
-
 /** Returns the recorded options, if they are valid. `replicaCount` is the n to use if none is recorded. */
 export function lastOptionsOf(dir: string, replicaCount: number | undefined): LastOptions {
   const found = read(dir)
   const fallback = replicaCount === undefined ? {} : { n: replicaCount }
-  const trusted = names.filter((name) => name !== 'conflicts' || !mayBeGuessed(found))
-  const application = { ...fallback, ...pick(found, trusted) }
+  const application = { ...fallback, ...pick(found, names) }
   const overrides = pick(found.overrides ?? {}, overrideNames)
   try {
     checkClusterOptions({ ...application, dir })

@@ -8,6 +8,7 @@ import type { NodeId } from '../../base/units.js'
 import type { ClusterSettings } from '../../client/arguments/options.js'
 import type { Buckets } from '../../client/catalog/buckets.js'
 import type { ClientThread } from '../../client/cluster/client-thread.js'
+import { missingFrom, upgrade } from '../../client/cluster/upgrade-steps.js'
 import { fullText, loggedEvents } from '../../client/operator/logged-events.js'
 import { threadTiming } from '../../client/watch/event-clock.js'
 import type { MemberChange } from '../../core/membership/change.js'
@@ -27,7 +28,6 @@ import type { Experiment } from '../../runtime/threads/node-task.js'
 import { createSharedState, type SharedState, type Wire } from '../../runtime/threads/shared-state.js'
 import { objectBytesMaxOf } from '../../storage/buffer/layout.js'
 import type { DataDirectory } from '../../storage/data-directory.js'
-import { migrate, missingFrom } from '../catalog/migration.js'
 import { NodeSettings } from '../catalog/node-settings.js'
 import { DepartedHints } from '../operator/departed-hints.js'
 import { Membership, type RingState } from '../operator/membership.js'
@@ -128,7 +128,7 @@ export class LocalNodes {
       status: this.machine.status,
       directory: this.ports.directory,
     })
-    migrate(this.catalog, this.modes.splice(0))
+    upgrade('objects', { buckets: this.catalog, reported: this.modes.splice(0) })
   }
 
   /**

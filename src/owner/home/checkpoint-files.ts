@@ -4,6 +4,7 @@
 // home.json holds a checkpoint without progress, so a host that has lost home.checkpoint compares all keys
 // with the home. A home.json without the reference is itself the checkpoint.
 
+import { upgrade } from '../../client/cluster/upgrade-steps.js'
 import { type HostRecord, hostText, parseHostText } from '../../replication/record.js'
 import type { DataDirectory } from '../../storage/data-directory.js'
 import type { DiskSteps } from '../../storage/disk-steps.js'
@@ -12,7 +13,12 @@ const identityFile = 'home.json'
 const checkpointFile = 'home.checkpoint'
 
 const toJson = (record: HostRecord): object => JSON.parse(hostText(record))
-const fromJson = (json: unknown): HostRecord => parseHostText(JSON.stringify(json))
+
+function fromJson(json: unknown): HostRecord {
+  const record = parseHostText(JSON.stringify(json))
+  upgrade('checkpoint', record.exact ?? {})
+  return record
+}
 
 export class CheckpointFiles {
   /** The ID of the home for which home.json refers to the checkpoint. */

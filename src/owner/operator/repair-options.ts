@@ -7,11 +7,11 @@ import { bucketOf, bucketPrefix, generationOfPrefix } from '../../base/internal-
 import type { Key } from '../../base/units.js'
 import { isCacheBucket } from '../../client/arguments/keys.js'
 import type { Buckets } from '../../client/catalog/buckets.js'
+import { missingFrom } from '../../client/cluster/upgrade-steps.js'
 import type { DurableBucket } from '../../runtime/repair/ledger.js'
 import type { RepairOptions } from '../../runtime/threads/machine-options.js'
 import { type DamageRecord, damageFile, parseDamageRecord } from '../../storage/damage-record.js'
 import { corruptFile, type DataDirectory, type DirectoryFiles } from '../../storage/data-directory.js'
-import { missingFrom } from '../catalog/migration.js'
 
 const feature = 'repair'
 

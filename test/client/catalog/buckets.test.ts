@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest'
 import { BucketGenerations } from '../../../dist/client/catalog/bucket-generations.js'
 import { locksBucket } from '../../../dist/client/catalog/internal-buckets.js'
-import { fitToMembers } from '../../../dist/owner/catalog/fit-members.js'
+import { upgrade } from '../../../dist/client/cluster/upgrade-steps.js'
 import { createGenerations, Generations } from '../../../dist/runtime/shared/generations.js'
 import { DiskQueue } from '../../../dist/storage/disk-steps.js'
 import { recordsBucket } from '../../../dist/transactions/ports.js'
@@ -82,7 +82,8 @@ test('an n above the number of nodes is lowered to it, and quorums that overlapp
         ['narrow', { n: 2, r: 1, w: 1 }],
       ])
       const buckets = disk.open()
-      expect(fitToMembers(buckets, 3)).toHaveLength(1)
+      const upgraded = () => upgrade('catalog', { buckets, nodes: 3 })
+      expect([upgraded(), upgraded()]).toEqual([true, false])
       const wide = buckets.get('wide')
       expect([wide.n, wide.r + wide.w > 3, wide.dw, buckets.get('narrow').n]).toEqual([3, true, wide.w, 2])
     }

@@ -3,7 +3,7 @@
 //
 // Invariant: a bucket whose keys are in the home is never paused for a host that joins it.
 
-import { type Announcement, namesIn } from './announcement.js'
+import type { Announcement } from './announcement.js'
 import type { BucketKinds } from './bucket-kinds.js'
 
 /**
@@ -18,8 +18,6 @@ type Found = 'unknown' | 'absent' | 'empty' | 'used'
 
 interface Checkpoint {
   readonly joins?: [string, Found][]
-  /** Earlier releases know only this field. */
-  readonly seeding?: readonly string[]
 }
 
 export class Seeding {
@@ -27,9 +25,9 @@ export class Seeding {
 
   constructor(
     private readonly kinds: BucketKinds,
-    { joins, seeding }: Checkpoint = {},
+    { joins }: Checkpoint = {},
   ) {
-    this.buckets = new Map(joins ?? namesIn(seeding).map((bucket) => [bucket, 'absent']))
+    this.buckets = new Map(joins)
   }
 
   get checkpoint(): Checkpoint {
