@@ -1,6 +1,7 @@
 // Starts a process that the generator controls, and notices when it exits.
 
 import { type ChildProcess, type ForkOptions, fork } from 'node:child_process'
+import type { Remote } from 'comlink'
 import { RingspunError } from '../../base/errors.js'
 
 export interface Child {
@@ -26,4 +27,27 @@ export function startChild(program: URL, name: string, options: ForkOptions = {}
     return exited
   }
   return { child, died, stop }
+}
+
+/**
+ * Returns the methods of a thread or process, whose calls fail with `died` instead of waiting forever. The
+ * caller may ignore a result. `replaced` has the methods whose arguments cannot be sent as they are.
+ */
+export function whileAlive<T extends object>(
+  remote: Remote<T>,
+  died: Promise<never>,
+  replaced: Partial<T> = {},
+): T {
+  type Methods = Record<string, (...given: unknown[]) => Promise<unknown>>
+  const methodOf =
+    (name: string) =>
+    (...given: unknown[]) => {
+      const response = Promise.race([
+        ((name in replaced ? replaced : remote) as Methods)[name]?.(...given),
+        died,
+      ])
+      response.catch(() => {})
+      return response
+    }
+  return new Proxy({} as T, { get: (_, name: string) => (name === 'then' ? undefined : methodOf(name)) })
 }

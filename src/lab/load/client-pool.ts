@@ -6,6 +6,7 @@ import '../../runtime/threads/control.js'
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import { type Endpoint, proxy, type Remote, releaseProxy, wrap } from 'comlink'
 import { RingspunError } from '../../base/errors.js'
+import { whileAlive } from './child-process.js'
 import type { ClientControl } from './client.js'
 import type { ClientSettings } from './client-settings.js'
 import type { ClientTask } from './client-thread.js'
@@ -45,7 +46,7 @@ export function startClientThreads(
     died.catch(() => {})
     const remote = wrap<ClientControl>(port1 as unknown as Endpoint)
     remotes.push(remote)
-    return controlOf(remote, died)
+    return whileAlive<ClientControl>(remote, died, { run: (part, report) => remote.run(part, proxy(report)) })
   })
   return {
     clients,
@@ -53,24 +54,5 @@ export function startClientThreads(
       for (const remote of remotes) remote[releaseProxy]()
       await pool.destroy()
     },
-  }
-}
-
-export function controlOf(remote: Remote<ClientControl>, died: Promise<never>): ClientControl {
-  const call = <T>(response: Promise<T>): Promise<T> => Promise.race([response, died])
-  const notify = (response: Promise<void>) => void response.catch(() => {})
-  return {
-    prepare: () => call(remote.prepare()),
-    preload: () => call(remote.preload()),
-    confirm: () => call(remote.confirm()),
-    startWarmUp: (source) => call(remote.startWarmUp(source)),
-    endWarmUp: () => call(remote.endWarmUp()),
-    run: (part, reportSecond) => call(remote.run(part, proxy(reportSecond))),
-    recover: (recovery) => notify(remote.recover(recovery)),
-    end: () => notify(remote.end()),
-    check: (hasEvicted, isTargetGone) => call(remote.check(hasEvicted, isTargetGone)),
-    tally: () => call(remote.tally()),
-    runChecks: (calls) => call(remote.runChecks(calls)),
-    close: (cleaning) => call(remote.close(cleaning)),
   }
 }

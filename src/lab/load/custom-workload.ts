@@ -45,7 +45,7 @@ export interface CheckContext<Name extends string = string> extends WorkloadCont
  */
 export type OperationFunction<State = undefined> = (context: WorkloadContext, state: State) => unknown
 
-/** An operation with a weight, which is its frequency relative to the others. A plain function has weight 1. */
+/** An operation with a weight, which is its relative frequency. The default weight is 1. */
 export interface WeightedOperation<State = undefined> {
   readonly weight?: number
   readonly run: OperationFunction<State>
@@ -57,7 +57,7 @@ export interface CustomWorkload<State = undefined, Name extends string = string>
   readonly about?: string
   /** Maps each parameter name to a description of its meaning and default. Other parameters are rejected. */
   readonly parameters?: Readonly<Record<string, string>>
-  /** Runs first in every client thread or process. Its result is the second argument of the other functions. */
+  /** Runs first in every client thread or process. The other functions receive its result. */
   open?(context: WorkloadContext): State | Promise<State>
   /** Runs once per run, in the first client, before any client starts an operation. */
   setup?(context: WorkloadContext, state: State): unknown

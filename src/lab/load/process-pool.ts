@@ -5,10 +5,10 @@ import { expose, wrap } from 'comlink'
 import { canMapMemory } from '../../base/system/shared-memory.js'
 import { MemoryFile, nameOf } from '../../base/system/shared-pages.js'
 import { loaderFlags } from '../../runtime/threads/thread-flags.js'
-import { startChild } from './child-process.js'
+import { startChild, whileAlive } from './child-process.js'
 import type { ClientControl } from './client.js'
 import type { PartResult, ReportSecond } from './client-loop.js'
-import { type Clients, controlOf } from './client-pool.js'
+import type { Clients } from './client-pool.js'
 import type { ProcessTask } from './client-process.js'
 import type { ClientSettings, Part } from './client-settings.js'
 import type { LedgerMemory } from './ledger/key-table.js'
@@ -60,15 +60,9 @@ function startProcess(task: ProcessTask): { control: ClientControl; pid: number;
   )
   let onSecond: ReportSecond = async () => {}
   expose((...second: Parameters<ReportSecond>) => onSecond(...second), processEndpoint(child, 'seconds'))
-  return {
-    control: {
-      ...controlOf(remote, died),
-      run: (part, reportSecond) => {
-        onSecond = reportSecond
-        return Promise.race([remote.run(part), died])
-      },
-    },
-    pid: child.pid as number,
-    stop,
+  const run: ClientControl['run'] = (part, reportSecond) => {
+    onSecond = reportSecond
+    return remote.run(part)
   }
+  return { control: whileAlive<ClientControl>(remote, died, { run }), pid: child.pid as number, stop }
 }

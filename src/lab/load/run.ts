@@ -240,7 +240,7 @@ export class LoadRun {
 
   /**
    * Runs the default warm-up, unless it has already run. It leaves the run's workload and keys as they were,
-   * except for a custom workload. A warm-up that the user asked for belongs to the first measured part instead.
+   * except for a custom workload. A warm-up that the user asked for belongs to the first measured part.
    */
   async warmUp(): Promise<void> {
     if (!this.isWarmUpDue || this.isEnded) return

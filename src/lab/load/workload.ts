@@ -18,9 +18,9 @@ export type Operation =
   /** Reads a page of approximately `entries` entries. */
   | { readonly type: 'scan'; readonly entries: number }
   /**
-   * Passes the key's values to `change`, and writes the result. An 'update' is `bucket.update`, or on a server
-   * a conditional write, so `change` runs again if another write intervenes. A 'get-put' is a get and an
-   * unconditional put with the context of that get, so it may overwrite a concurrent write.
+   * Passes the key's values to `change`, and writes the result. An 'update' is `bucket.update`, or on a
+   * server a conditional write, so `change` runs again if another write intervenes. A 'get-put' is a get and
+   * an unconditional put with the context of that get, so it may overwrite a concurrent write.
    */
   | {
       readonly type: 'update' | 'get-put'

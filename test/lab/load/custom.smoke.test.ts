@@ -75,6 +75,7 @@ test('each operation has its own row and SLA, and a check learns how its calls e
     placeOrder: { acknowledged: placeOrder.count, refused: 1, indeterminate: 2 },
     never: { acknowledged: 0, refused: 0, indeterminate: 0 },
   })
+  expect(render([report])).toContain('the check "counted" holds')
   expect(report.errors).toEqual({ busy: 1, ECONNRESET: 1, Error: 1 })
   expect(report.sla.map(({ holds }) => holds)).toEqual([true, false])
   expect(report).toMatchObject({ operations: 4000, outcomes: undefined, originLoads: undefined })

@@ -21,7 +21,7 @@ import { endUnusedHolder } from '../../../processes/reach-holder.js'
 import type { SharedCluster } from '../../../processes/shared-cluster.js'
 import { isDataDirectoryFree, processesDirectory } from '../../../storage/data-directory.js'
 import { lockFile, unlockFile } from '../../../storage/file-lock.js'
-import { startChild } from '../child-process.js'
+import { startChild, whileAlive } from '../child-process.js'
 import { processMicros } from '../cpu-time.js'
 import { affectsHolder } from '../events.js'
 import { optionError } from '../option-error.js'
@@ -213,13 +213,8 @@ async function startHolder(
   const program = new URL('./own-holder.js', import.meta.url)
   const { child, died, stop } = startChild(program, "the target's holder process")
   closers.push(stop)
-  const remote = wrap<HolderControl>(processEndpoint(child, 'control'))
-  const call = <T>(response: Promise<T>): Promise<T> => Promise.race([response, died])
-  await call(remote.open(options))
-  closers.push(() => call(remote.close()).catch(() => {}))
-  return {
-    checkEvents: (events) => call(remote.checkEvents(events)),
-    act: (action) => call(remote.act(action)),
-    isChanging: () => call(remote.isChanging()),
-  }
+  const control = whileAlive(wrap<HolderControl>(processEndpoint(child, 'control')), died)
+  await control.open(options)
+  closers.push(() => control.close().catch(() => {}))
+  return control
 }
