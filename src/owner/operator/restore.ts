@@ -171,7 +171,8 @@ export class Restore {
     const { conflicts, n } = core.current.propertiesOf(bucket)
     const placed = n === replicaCountOf(object) ? object : withPlace(object, false, n)
     if (object.siblings.some(({ type }) => type !== undefined)) await core.current.declareTypes()
-    const needs = { conflicts, n, r: n, w: n, dw: 0, level: 'disk', clockEntriesMax } as const
+    // No write waits for a log, because `end` flushes them all.
+    const needs = { conflicts, n, r: n, w: n, dw: 0, level: 'memory', clockEntriesMax } as const
     const encoded = encodeObject(placed, hash)
     await writeWithRetries(() => mergeObject(core, { key, hash }, encoded, needs))
   }
