@@ -36,9 +36,8 @@ export const changes = {
       await change(run, model, { durability: run.choose.oneOf('os', 'disk') })
   },
 
-  async leaveExact(run, model, { properties }) {
+  async leaveExact(run, model) {
     if (!model.options.exact || model.options.home || run.state.transactional?.includes(model.name)) return
-    if (run.plan.revivesSurplusCopies && properties.n < model.copiesMax) return
     const mode = run.choose.oneOf({ exact: false }, { conflicts: 'siblings', indexes: {} })
     await change(run, model, mode)
     const { exact: _exact, ...others } = model.options
@@ -58,7 +57,6 @@ export const changes = {
   async changeConflicts(run, model, { properties }) {
     if (model.options.exact || model.options.home) return
     if (properties.conflicts === 'siblings') return change(run, model, { conflicts: 'last-write-wins' })
-    if (run.plan.revivesSurplusCopies && properties.n < model.copiesMax) return
     await run.repair()
     await change(run, model, { conflicts: 'siblings', indexes: {} })
   },

@@ -14,36 +14,8 @@ const runsPerSeed = 5
 const runMsMax = 180_000
 const hasSqlite = Number.parseInt(process.versions.node, 10) >= 24
 
-/** The steps in which a release is known to give wrong answers, with the version that fixed them. */
+/** The steps that the previous release is known to get wrong, with the version that fixed them. */
 const fixedIn = {
-  // Invalidated cache entries returned after the loss of a store.
-  wipeNode: '0.3.0',
-  // A counter could repeat a number after a node had paused.
-  increment: '0.3.0',
-  // Without shared memory, a new cache entry could be missed after an invalidation.
-  cacheSet: '0.3.0',
-  // Reads missed values until they were copied.
-  changeQuorums: '0.4.0',
-  // The values of a bucket that became durable stayed in memory.
-  changeDurability: '0.4.0',
-  // Invalidated entries returned after a change of `keep`.
-  changeCache: '0.4.0',
-  // A node that joined right after another had left was removed in its place.
-  resize: '0.4.0',
-  // Deletes of siblings and emptied maps were reported as puts.
-  watch: '0.7.0',
-  // Tombstones and expired values made conditions fail, and counted as siblings.
-  claimAndRelease: '0.7.0',
-  reuseKey: '0.7.0',
-  // With several siblings, `expire` failed, and `keepExpiry` took the expiry of an arbitrary one.
-  changeExpiry: '0.7.0',
-  keepExpiryOfSiblings: '0.7.0',
-  // A backup recorded the number of nodes at the last open.
-  restoreSize: '0.7.0',
-  // An open that lowered the default n to 1 took a missing store for lost data.
-  lowerAfterLoss: '0.8.0',
-  // After a lower n and a change to siblings, surplus copies brought back replaced values.
-  siblingsAfterLowerN: '0.9.0',
   // An update or a transaction made an expiring key permanent.
   keptExpiry: '0.10.0',
   // These changes were refused.
@@ -95,7 +67,7 @@ function planRuns({ fitsInMemory, nodes }, choose, current, earlier) {
     { shared: { lingerMs: 0, memory: 'socket' } },
   ]
   let quorums = { n: 3, r: 2, w: 2 }
-  const plans = releases.map((release, at) => {
+  return releases.map((release, at) => {
     if (choose.below(3) === 0 && !release.faults.includes('changeQuorums')) quorums = choose.quorums()
     const options = {
       nodes,
@@ -123,19 +95,9 @@ function planRuns({ fitsInMemory, nodes }, choose, current, earlier) {
       steps: next ? choose.oneOf(3, 70, 70) : 0,
       watch: choose.oneOf('never', 'at once', 'at once', 'after a repair'),
       end: next ? choose.oneOf(...ends) : 'close',
-      // Surplus copies can outlast a run, so the later releases count too.
-      revivesSurplusCopies: releases.slice(at).some(({ faults }) => faults.includes('siblingsAfterLowerN')),
-      // A change of n must be complete before a rollback.
       // That release would report the interim quorums of an exact bucket that is still being copied.
       mustFinishExactCopies: next?.faults.includes('changeExactQuorums'),
-      mustRepair: next?.faults.includes('changeQuorums') && !release.faults.includes('changeQuorums'),
     }
-  })
-  return plans.map((plan, at) => {
-    const next = plans[at + 1]
-    const reportsLoss =
-      plan.end === 'loseStore' && next.options.n === 1 && next.faults.includes('lowerAfterLoss')
-    return reportsLoss ? { ...plan, end: 'close' } : plan
   })
 }
 
@@ -208,9 +170,7 @@ export async function checkSeed(
       if (result.end === 'restore') {
         const backup = `${dir}.rsb`
         dir = join(top, String(plan.number))
-        const size = plan.faults.includes('restoreSize') ? ['--nodes', String(options.nodes)] : []
-        if (size.length > 0) state.nodes = options.nodes
-        command(current, 'restore', backup, '--dir', dir, '--partitions', '8', ...size)
+        command(current, 'restore', backup, '--dir', dir, '--partitions', '8')
       } else if (result.end === 'loseStore') {
         const stores = readdirSync(dir).filter((name) => /^node-\d+$/.test(name))
         rmSync(join(dir, choose.oneOf(...stores)), { recursive: true })

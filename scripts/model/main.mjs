@@ -5,8 +5,8 @@
 //                                 [--short] [--build FOLDER_OR_COMMIT] [--without STEP]...
 //     node scripts/model/main.mjs --plants [--only PATTERN]
 //
-// An earlier release skips the steps that it is known to get wrong. --build tests another build in place of
-// this one, and skips nothing. --without leaves out a step, or one of `watch`, `home` and `restoreSize`.
+// The previous release skips the steps that it is known to get wrong. --build tests another build in place of
+// this one, and skips nothing. --without leaves out a step, or `watch` or `home`.
 //
 // With the same releases and Node.js version, a seed repeats the steps, but not their timing. To add a step,
 // add a function to reads.mjs, writes.mjs, key-cycles.mjs or events.mjs.

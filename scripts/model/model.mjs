@@ -19,8 +19,6 @@ export function newBucket(name, options = {}) {
     unsynced: new Set(),
     /** Whether the bucket has become durable in this run. */
     wasPromoted: false,
-    /** The greatest n that the keys have had. Nodes may still hold that many copies. */
-    copiesMax: 0,
   }
 }
 
@@ -61,7 +59,6 @@ export function flushed(model, { durability }) {
 
 export function cleared(model) {
   for (const part of [model.rows, model.stored, model.unsynced]) part.clear()
-  model.copiesMax = 0
 }
 
 /** Records the loss of all memory. A lost write can uncover any earlier version that a replica still has. */

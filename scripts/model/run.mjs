@@ -159,7 +159,6 @@ class Run {
     if (this.plan.faults.includes(name)) return
     console.log(`    ${name} ${model.name}`)
     this.state.steps++
-    model.copiesMax = Math.max(model.copiesMax, this.propertiesOf(model).n)
     try {
       await table[name](this, model, this.bucketOf(model))
     } catch (error) {
@@ -228,7 +227,7 @@ class Run {
     state.nodes = remainingNodeCount(cluster.ring)
     const hasExact = state.buckets.some(({ options }) => options.exact)
     const mustFinish = plan.mustFinishExactCopies && hasExact && cluster.status().partitionsToCopy > 0
-    if (end === 'loseStore' || plan.mustRepair || mustFinish) await this.repair()
+    if (end === 'loseStore' || mustFinish) await this.repair()
     if (end === 'kill') {
       const model = this.choose.oneOf(...state.buckets)
       const rows = batchOf(this, model, this.choose.oneOf(0, 5))
