@@ -102,12 +102,7 @@ export const events = {
   join: { run: ({ cluster }) => changeRing(cluster, { join: 1 }) },
   /** The former owners start to delete their copies ten seconds after the join. */
   cleanup: {
-    prepare: ({ cluster }) => total(cluster, 'objects'),
-    async run({ cluster }, before) {
-      // Releases before 0.5.0 do not report the cleanup.
-      if (cluster.status().partitionsToDelete === undefined) await untilDeleted(cluster, before)
-      else await until(() => cluster.status().partitionsToDelete === 0)
-    },
+    run: ({ cluster }) => until(() => cluster.status().partitionsToDelete === 0),
   },
   leave: { run: ({ cluster }) => changeRing(cluster, { leave: [1] }) },
   durability: {

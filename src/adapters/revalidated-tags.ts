@@ -18,7 +18,7 @@ interface Mark {
 }
 
 /**
- * The format from ringspun 0.1.0, which buckets may still contain. Both fields are timestamps, and `expired`
+ * An old format, which buckets may still contain. Both fields are timestamps, and `expired`
  * is later than `stale` if the entries expire in the future.
  */
 interface TagTimes {

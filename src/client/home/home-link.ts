@@ -16,9 +16,8 @@ export interface HomeState {
   /** The buckets with a home that have caught up. A holder of an earlier release sends neither field. */
   readonly served?: readonly string[]
   readonly closeTimeoutMs?: number
-  /** Missing if the holder runs 0.9.0 or earlier. */
+  /** The previous release's holder omits this. */
   readonly isStarting?: boolean
-  /** Missing if the holder process runs a release without a bus. */
   readonly bus: BusState
 }
 

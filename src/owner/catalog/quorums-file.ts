@@ -19,7 +19,7 @@ export interface Origin {
 
 /** The reads that find every write of a bucket whose quorums are changing. */
 export interface Transition extends ReadQuorum {
-  /** Version 0.7.0 and earlier omit this. */
+  /** An old file lacks this. */
   readonly origin?: Origin | undefined
 }
 

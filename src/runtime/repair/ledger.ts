@@ -36,7 +36,7 @@ export interface Damage extends Survey {
   readonly node: NodeId
   /** The name that the store will get when it is set aside, or undefined if it is missing. */
   readonly source: string | undefined
-  /** The stores that version 0.1.0 set aside without copying them. */
+  /** The stores that an old release set aside without copying them. */
   readonly abandoned?: readonly string[]
 }
 

@@ -44,7 +44,7 @@ export async function openRecoverable(
   if (!whole.inspection.hasBrokenLog) return whole
   const recovered = await openStoreReader(folder, { ...options, stopsAtBreak: true })
   const { meta } = recovered
-  // Version 0.1.0 did not record which batches were fsynced.
+  // An old store does not record which batches were fsynced.
   const needed = mark?.synced === 0 ? mark.sequence : syncedBatchOf(mark, meta)
   if (meta === undefined || meta.sequence < needed || recovered.inspection.hasLostBatches)
     whole.reject('the write-ahead log has lost batches that were fsynced')

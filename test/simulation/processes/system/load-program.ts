@@ -1,6 +1,6 @@
 // Loads a build of the library into the simulation. It bundles the build's modules, replaces the few that
-// need native code or installed files, and evaluates the result with the simulated globals. Any release from
-// 0.6.0 on can be loaded, because the library has no code for the simulation.
+// need native code or installed files, and evaluates the result with the simulated globals. Other releases
+// can also be loaded, because the library has no code for the simulation.
 
 import { basename, dirname, join } from 'node:path'
 import { compileFunction } from 'node:vm'

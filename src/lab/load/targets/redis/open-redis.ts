@@ -69,14 +69,6 @@ async function check(pipe: Pipe, isRingspun: boolean, events: readonly LoadEvent
     if (action.type === 'stall' ? reply === 'OK' : !/is refused|NOPERM/.test(reply)) continue
     throw optionError('events', `the server does not allow the event ${JSON.stringify(text)}: ${reply}`)
   }
-  const timedKill = events.find(({ action }) => action.type === 'kill' && action.ms !== undefined)
-  if (timedKill === undefined) return
-  // No node has the number 0, so the probe has no effect.
-  const reply = await pipe.probe(['RS.FAULT', 'KILL', '0', '1'])
-  if (!(reply instanceof Error && /syntax error/.test(reply.message))) return
-  const reason =
-    'the server cannot keep a node down: upgrade it to ringspun 0.6.0, or isolate the node instead'
-  throw optionError('events', `event ${JSON.stringify(timedKill.text)}: ${reason}`)
 }
 
 function commandsOf(action: NodeAction): string[][] {
