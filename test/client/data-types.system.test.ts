@@ -35,6 +35,24 @@ test('a counter adds, continues from a put, enforces its bounds, and applies an 
   await expectRefused(() => bucket.counter('text').add(), 'number-invalid')
 })
 
+test('concurrent reads of large maps and sets each return their own contents', async () => {
+  const bucket = cluster.bucket('large')
+  const names = Array.from({ length: 500 }, (_, at) => `name${at}`)
+  const [one, two, set] = [bucket.map('one'), bucket.map('two'), bucket.set('set')]
+  await one.put(Object.fromEntries(names.map((name) => [name, `1 ${name}`])))
+  await two.put(Object.fromEntries(names.map((name) => [name, `2 ${name}`])))
+  await set.add(names)
+  const reads = [one.get('name7'), one.all(), two.get('name7'), set.size(), set.has('name499'), set.has('x')]
+  expect(await Promise.all(reads)).toMatchObject([
+    '1 name7',
+    { name9: '1 name9' },
+    '2 name7',
+    500,
+    true,
+    false,
+  ])
+})
+
 test('maps and sets can be read as plain values, and refuse operations of another type', async () => {
   const bucket = cluster.bucket('maps')
   const ann = bucket.map('ann')

@@ -12,7 +12,12 @@ const writes = {
   'exact put': (cluster) => cluster.bucket('c', { exact: true }).put('k', 1),
 }
 
-test.each(Object.entries({ ...writes, 'cache set': (cluster) => cluster.cache('d').set('k', 1) }))(
+const others = {
+  'cache set': (cluster) => cluster.cache('d').set('k', 1),
+  count: async (cluster) => (await cluster.bucket('e').count()) || cluster.bucket('e').put('k', 1),
+}
+
+test.each(Object.entries({ ...writes, ...others }))(
   'a lone %s leaves the cluster idle, and the status counts it',
   async (_name, write) => {
     const cluster = await openCluster()
