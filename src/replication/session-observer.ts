@@ -1,5 +1,5 @@
 // The interface through which the decider of exact buckets (owner/home/exact/) follows the session with the
-// home, and adds its own state to the heartbeats and the checkpoint. Earlier releases ignore that state.
+// home, and adds its own state to the heartbeats and the checkpoint.
 
 import type { Millis } from '../base/units.js'
 import type { HomeNews, Revision } from './home.js'

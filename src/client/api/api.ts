@@ -394,7 +394,7 @@ export interface ClusterOptions extends Partial<Omit<BucketProperties, 'exact' |
   /**
    * The default `timeout` of calls, and the timeout of a cache's `set` and `delete`, in milliseconds. Each
    * process sets its own. `count`, `clear`, `verify` and `repair` keep their defaults if those are longer.
-   * If you set it, it is a fixed deadline. Otherwise, a call may wait up to two minutes in a burst.
+   * If you set it, it is a fixed deadline. Otherwise, a call may wait longer while a burst drains.
    * @defaultValue 5000
    */
   readonly timeout?: Millis

@@ -10,7 +10,7 @@ export type KeyInput = string | Uint8Array
 export interface RequestOptions {
   /**
    * How long to wait before failing with `deadline`, in milliseconds, from 1 to 3,600,000. If neither the
-   * call nor the cluster sets it, a get, write or transaction may wait up to two minutes in a burst.
+   * call nor the cluster sets it, a get, write or transaction may wait longer while a burst drains.
    * @defaultValue 5000, or the cluster's `timeout`; 60000 for `count` and `clear`; 600000 for `verify` and
    * `repair`
    */

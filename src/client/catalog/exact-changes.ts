@@ -1,8 +1,7 @@
 // The rules for changing an exact bucket. It stores all its properties, so a change of one quorum must adjust
 // the others. owner/catalog/quorum-changes.ts then copies its keys, as for any other bucket.
 //
-// Invariant: a change names every property that it alters, because other processes, including those of
-// earlier releases, apply it as it is.
+// Invariant: a change names every property that it alters, because other processes apply it as it is.
 
 import { RingspunError, withRemedy } from '../../base/errors.js'
 import { majorityOf, needsTransition } from '../../core/quorum/transition.js'

@@ -16,7 +16,7 @@ export const locksBucket = 'ringspun.locks'
 /** Holds the locks with `home: 'all'`. It is an exact bucket with a home. */
 export const homeLocksBucket = 'ringspun.home-locks'
 
-/** Holds the logs of bus/invalidation-log.ts. Earlier releases replicate it as an application's bucket. */
+/** Holds the logs of bus/invalidation-log.ts. */
 export const invalidationsBucket = 'ringspun.invalidations'
 export const invalidationProperties = {
   conflicts: 'last-write-wins',
