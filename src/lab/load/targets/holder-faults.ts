@@ -36,7 +36,7 @@ export class HolderFaults {
   private stall = { pid: 0, until: 0 }
   /** The attachment to the last holder that was killed or replaced. */
   private ended: unknown
-  /** Set when the run has ended its stalls, so that an event that was still waiting starts no new one. */
+  /** Set at the end of the run, so that an event that is still waiting for a holder has no effect. */
   private isOver = false
 
   constructor(
@@ -89,10 +89,7 @@ export class HolderFaults {
   }
 
   async act(action: HolderAction): Promise<void> {
-    if (action.type === 'stall-holder' && action.ms === 0) {
-      this.isOver = true
-      return this.resume()
-    }
+    if (action.type === 'stall-holder' && action.ms === 0) return this.end()
     // An event that comes during a change of holder is meant for the new one.
     await pollUntil(() => this.isAttached && this.signalable() !== undefined, recoveryMsMax)
     if (this.isOver) return
@@ -147,8 +144,13 @@ export class HolderFaults {
     if (this.guard !== undefined) await Promise.race([call(this.guard.remote), this.guard.died])
   }
 
+  private end(): Promise<void> {
+    this.isOver = true
+    return this.resume()
+  }
+
   async close(): Promise<void> {
-    await this.resume()
+    await this.end()
     await this.guard?.stop()
   }
 }

@@ -89,10 +89,8 @@ async function open(
   const isTemporary = given.dir === undefined
   const dir = given.dir === undefined ? temporaryDirectory(closers) : resolve(given.dir)
   const folder = processesDirectory(dir)
-  const isGuest = isForeign(dir) || hasClients(folder)
+  const isGuest = isForeign(dir) || !(await vacate(dir))
   await checkPlan(dir, plan, isGuest)
-  // The holder of the generator's own directory may have been started with the options of an earlier run.
-  if (!isGuest) await endUnusedHolder(dir)
   // A holder that does not respond then exits by itself, because it has no clients left.
   if (isFree(dir)) closers.push(() => endUnusedHolder(dir).catch(() => {}))
   const options = optionsFor(given, dir, isGuest)
@@ -143,6 +141,13 @@ function isFree(dir: string): boolean {
   return !existsSync(processesDirectory(dir)) || isDataDirectoryFree(dir)
 }
 
+/** Stops a holder that only lingers. Returns false if an application, a command or a server uses `dir`. */
+async function vacate(dir: string): Promise<boolean> {
+  if (hasClients(processesDirectory(dir))) return false
+  await endUnusedHolder(dir)
+  return isFree(dir)
+}
+
 function temporaryDirectory(closers: Closers): string {
   const dir = mkdtempSync(join(tmpdir(), 'ringspun-load-'))
   const remove = (): void => {
@@ -162,11 +167,7 @@ async function checkPlan(dir: string, { events, isAllowed }: FaultPlan, isGuest:
       : 'the events of one run affect either the nodes or the holder: use two runs'
     throw optionError('events', `event ${JSON.stringify(ofNode.text)}: ${reason}`)
   }
-  if (events.length === 0 || isAllowed) return
-  if (hasClients(processesDirectory(dir))) throw usedByOthers(dir)
-  // A holder that only lingers exits, unlike a server or an application with exclusive use.
-  await endUnusedHolder(dir)
-  if (!isFree(dir)) throw usedByOthers(dir)
+  if (events.length > 0 && !isAllowed && !(await vacate(dir))) throw usedByOthers(dir)
 }
 
 /** In an application's directory, a holder that the run starts gets the application's recorded options. */
