@@ -8,18 +8,23 @@ import { fileURLToPath } from 'node:url'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { Cluster } from '../../../dist/index.js'
 import { runLoad } from '../../../dist/lab/load/index.js'
+import { stopHolder } from '../../../dist/processes/reach-holder.js'
 import { serveDirectory } from '../../../dist/processes/serve-directory.js'
 import { temporary } from '../../runtime/threads/cluster-helpers.js'
 
-const small = { threads: 0, partitions: 8, log: () => {} }
+const small = { threads: 0, partitions: 8, timeout: 60_000, log: () => {} }
 const short = { keys: 50, arrivals: 100, seconds: 2, warmUpSeconds: 0 }
-const urlOf = (dir: string, more = '') => `cluster:?shared=true&dir=${dir}${more}`
+const urlOf = (dir: string, more = '') => `cluster:?shared=true&timeout=60000&dir=${dir}${more}`
 const holderOf = (dir: string) => Number(readFileSync(join(dir, 'processes', 'pid'), 'latin1'))
 const isStopped = (pid: number) => /\) T /.test(readFileSync(`/proc/${pid}/stat`, 'latin1'))
 
 async function openApplication(dir: string) {
   const cluster = await Cluster.open({ ...small, dir, shared: { lingerMs: 0 }, w: 3 })
-  onTestFinished(() => cluster.close())
+  onTestFinished(async () => {
+    await cluster.close()
+    // The directory can be removed only after its holder has exited.
+    await stopHolder(dir)
+  })
   await cluster.bucket('orders', { conflicts: 'last-write-wins' }).put('a', 1)
   return cluster
 }
