@@ -72,6 +72,13 @@ export class BucketKeys {
     return text
   }
 
+  /** Like `prepare`, for a valid key that is a binary string already. */
+  prepareText(text: string): void {
+    const { generations } = this.core.current
+    if (generations !== this.generations || generations.changes !== this.changes) this.findGeneration()
+    this.core.current.hashKey(this.words, text)
+  }
+
   /** Returns the internal key for a string that `prepare` has returned. */
   internal(text: string): Key {
     return (this.currentPrefix + text) as Key

@@ -112,7 +112,7 @@ export class RangeReader<T, K extends keyof KeyTypes> {
     const skipsKeys = !query.hasValues && this.trustsLists && r + w > n
     // A step does not fill the page if some of the proposed keys were deleted or have changed.
     for (;;) {
-      const left = { ...waits, timeout: timeLeft(threadClock, until) }
+      const left = { signal: waits.signal, timeout: timeLeft(threadClock, until) }
       const {
         entries: proposed,
         isCut,
@@ -227,6 +227,6 @@ async function confirm<T, K extends keyof KeyTypes>(
   }
   if (snapshot === undefined) await readKeys(bucket, core, keys, waits, visit)
   else await readSnapshotKeys(bucket, snapshot, keys, visit)
-  if (!hasMoved) return keys.flatMap((key) => found.get(key) ?? [])
+  if (!hasMoved) return keys.map((key) => found.get(key)).filter((each) => each !== undefined)
   return [...found.values()].sort((a, b) => (a.entry < b.entry === isReverse ? 1 : -1))
 }

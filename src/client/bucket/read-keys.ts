@@ -36,25 +36,26 @@ export async function readKeys(
   waits: RequestOptions,
   visit: Visitor,
 ): Promise<number> {
+  if (keys.length === 0) return 0
   const internalKeys = new BucketKeys(core, name)
   // A listing treats an exact bucket like any other.
-  const plain = { ...properties, exact: false }
+  const plain = properties.exact ? { ...properties, exact: false } : properties
   const requested: Promise<void>[] = []
   for (let start = 0; start < keys.length; start += groupMax) {
     const { shared } = core.current
     let isLoaded = true
-    const group = keys.slice(start, start + groupMax).map((key) => Buffer.from(key, 'latin1'))
+    const group = keys.slice(start, start + groupMax)
     for (const key of group) {
-      internalKeys.prepare(key)
+      internalKeys.prepareText(key)
       shared?.expect(internalKeys.words.hash, plain.r)
     }
     shared?.load()
     for (const [place, key] of group.entries()) {
-      const text = internalKeys.prepare(key)
+      internalKeys.prepareText(key)
       const { words } = internalKeys
       const found = readShared(core, plain, words, isLoaded)
       if (found === undefined) {
-        const request = readObject(core.current, plain, words.hash, internalKeys.internal(text), waits)
+        const request = readObject(core.current, plain, words.hash, internalKeys.internal(key), waits)
         const visited = request.then(({ object }) => object && visit(start + place, object))
         // The request may fail during a pause, before it is awaited.
         visited.catch(() => {})
@@ -66,6 +67,6 @@ export async function readKeys(
       isLoaded = false
     }
   }
-  await Promise.all(requested)
+  if (requested.length > 0) await Promise.all(requested)
   return requested.length
 }

@@ -13,7 +13,7 @@
 
 import { createSharedMemory, loadWord, ordersLoads } from '../../base/system/shared-memory.js'
 import type { Millis } from '../../base/units.js'
-import { headerWord, headerWords, ListView, listFlag, listWord } from './list-view.js'
+import { type Found, headerWord, headerWords, ListView, listFlag, listWord } from './list-view.js'
 import type { Page, PageRequest } from './pages.js'
 
 const triesMax = 4
@@ -46,8 +46,11 @@ export class ListReader extends ListView {
     return leaseEnd === Number.POSITIVE_INFINITY || now() < leaseEnd
   }
 
-  /** Returns undefined if the list is missing, is not built, keeps changing, or must load some entries. */
-  read(name: string, wanted: PageRequest, wall: Millis): Page | undefined {
+  /**
+   * Returns undefined if the list is missing, is not built, keeps changing, or must load some entries.
+   * Returns `expected` itself if the page equals it.
+   */
+  read(name: string, wanted: PageRequest, wall: Millis, expected?: Page): Page | undefined {
     for (let tries = 0; tries < triesMax; tries++) {
       const list = this.find(name)
       if (list === 0) return undefined
@@ -55,11 +58,23 @@ export class ListReader extends ListView {
       if ((lock & 1) !== 0) return undefined
       this.followGrowth()
       this.flags = this.words[list + listWord.flags] as number
-      const page = (this.flags & listFlag.isReady) !== 0 && this.page(list, lock, wanted, wall, this.mark)
+      const found = (this.flags & listFlag.isReady) !== 0 && this.page(list, lock, wanted, wall, this.mark)
+      const page = typeof found === 'object' ? this.pageOf(found, wanted, expected) : undefined
       if (this.isUnchanged(list + listWord.lock, lock) && this.isUnchanged(headerWord.lock, this.chainLock))
-        return typeof page === 'object' ? page : undefined
+        return page
     }
     return undefined
+  }
+
+  /** Decoding costs more than the search, and more than a comparison in place. */
+  private pageOf(found: Found, { isAllOrNothing }: PageRequest, expected: Page | undefined): Page {
+    const { positions, isCut } = found
+    if (isCut && isAllOrNothing) return { entries: [], isCut }
+    const isExpected =
+      expected?.isCut === isCut &&
+      expected.entries.length === positions.length &&
+      expected.entries.every((entry, at) => this.compare(positions[at] as number, entry) === 0)
+    return isExpected ? expected : this.decode(found)
   }
 
   /** The mark is outside the piece, because the piece's block may already belong to something else. */

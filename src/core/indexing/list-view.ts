@@ -157,7 +157,7 @@ export class ListView {
   }
 
   /**
-   * Returns the first unexpired entries within the bounds, or the last ones if `isReverse` is set. If the
+   * Finds the first unexpired entries within the bounds, or the last ones if `isReverse` is set. If the
    * read reaches a piece that is not loaded, it returns the position of that piece instead. It also gives up
    * once the list's lock differs from `lock`. `use` is called for each piece whose entries were needed.
    */
@@ -167,12 +167,12 @@ export class ListView {
     wanted: PageRequest,
     wall: Millis,
     use: (at: number, piece: number) => void,
-  ): Page | number {
+  ): Found | number {
     const { words } = this
     const { from, to, isReverse } = wanted
     const directory = words[list + listWord.directory] as number
     const pieces = words[list + listWord.pieces] as number
-    const found: Found = { entries: [], length: 0 }
+    const found: Found = { positions: [], length: 0, isCut: false }
     let at = this.pieceOf(list, isReverse ? to : from, isReverse)
     for (; from < to && at >= 0 && at < pieces; at += isReverse ? -1 : 1) {
       const piece = words[directory + at] as number
@@ -183,33 +183,38 @@ export class ListView {
         if (!hasExpired) return at
       } else if (!hasExpired || this.countOf(piece) === 0) {
         use(at, piece)
-        if (this.collect(piece, wanted, wall, found)) return { entries: found.entries, isCut: true }
+        found.isCut = this.collect(piece, wanted, wall, found)
       }
-      if (isReverse && this.compareBound(piece, from) <= 0) break
+      if (found.isCut || (isReverse && this.compareBound(piece, from) <= 0)) break
     }
-    return { entries: found.entries, isCut: false }
+    return found
+  }
+
+  decode({ positions, isCut }: Found): Page {
+    return { entries: positions.map((entry) => this.textOf(entry)), isCut }
   }
 
   /** Adds the entries of one piece to a page. Returns true if one of them no longer fits. */
   private collect(piece: number, { from, to, limit, isReverse }: PageRequest, wall: Millis, found: Found) {
-    const { entries } = found
+    const { positions } = found
     const first = this.lowerBound(piece, from)
     const last = this.lowerBound(piece, to) - 1
     for (let place = isReverse ? last : first; place >= first && place <= last; place += isReverse ? -1 : 1) {
       const entry = this.words[piece + pieceWord.slots + place] as number
       if (this.endsOf(entry) <= wall) continue
-      if (entries.length === limit || found.length > limits.walkBytesMax) return true
-      const text = this.textOf(entry)
-      entries.push(text)
-      found.length += text.length
+      if (positions.length === limit || found.length > limits.walkBytesMax) return true
+      positions.push(entry)
+      found.length += (this.words[entry] as number) >>> 1
     }
     return false
   }
 }
 
-interface Found {
-  readonly entries: string[]
+/** A page whose entries are not decoded yet. `length` counts their characters. */
+export interface Found {
+  readonly positions: number[]
   length: number
+  isCut: boolean
 }
 
 /** Returns the offset in bytes at which an entry's text starts. */

@@ -15,6 +15,8 @@ export interface Bounds {
 export interface PageRequest extends Bounds {
   readonly limit: number
   readonly isReverse: boolean
+  /** Set if a truncated page is of no use, so that it need not have any entries. */
+  readonly isAllOrNothing?: boolean
 }
 
 /** Greater than every character of an entry. */

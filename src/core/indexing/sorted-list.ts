@@ -236,7 +236,7 @@ export class SortedList {
     const found = memory.page(block, memory.words[block + listWord.lock] as number, wanted, wall, (at) => {
       ;(pieces[at] as Piece).usedBy = read
     })
-    if (typeof found !== 'number') return found
+    if (typeof found !== 'number') return memory.decode(found)
     return wanted.isReverse ? this.gapIn(found, '', wanted.to) : this.gapIn(found, wanted.from, end)
   }
 

@@ -11,7 +11,7 @@ import { limits } from '../../base/limits.js'
 import type { Key, Millis, NodeId, Partition } from '../../base/units.js'
 import { ListReader } from '../../core/indexing/list-reader.js'
 import { listFlag } from '../../core/indexing/list-view.js'
-import { mergeEntryPages, type Page, type PageRequest, probeOf } from '../../core/indexing/pages.js'
+import { mergeEntryPages, type Page, probeOf } from '../../core/indexing/pages.js'
 import { nameOf } from '../../core/indexing/terms.js'
 import type { Range, RangeResponse, TryRange } from '../../core/protocol/range.js'
 import { readQuorumOf } from '../../core/quorum/transition.js'
@@ -58,6 +58,8 @@ interface Replicas {
 }
 
 const coversMax = 64
+/** The response to a listing that is too long. */
+const declined: RangePage = { entries: [], isCut: true, count: -1, isCertain: false, areProbesEmpty: false }
 
 export class SharedRanges {
   private readonly readers: (ListReader | undefined)[] = []
@@ -146,7 +148,8 @@ export class SharedRanges {
   private readReplicas(replicas: Replicas, name: string, wanted: Range | TryRange, wall: Millis) {
     const { from, to, limit, isReverse, probes } = wanted
     const isCount = limit === 0
-    const asked: PageRequest = { from, to, limit: isCount ? limits.sharedCountMax : limit, isReverse }
+    const isAllOrNothing = isCount || wanted.type === 'try-range'
+    const asked = { from, to, limit: isCount ? limits.sharedCountMax : limit, isReverse, isAllOrNothing }
     const nodes: NodeId[] = []
     const pages: Page[] = []
     const failed: NodeId[] = []
@@ -158,12 +161,12 @@ export class SharedRanges {
       const node = cover.find((each) => !nodes.includes(each))
       if (node === undefined) break
       const reader = this.reads.isCut(node) ? undefined : this.readers[node]
-      const page = reader?.read(name, asked, wall)
+      const page = reader?.read(name, asked, wall, pages[0])
       if (reader === undefined || page === undefined) {
         failed.push(node)
         continue
       }
-      if (isCount && page.isCut) return undefined
+      if (isAllOrNothing && page.isCut) return isCount ? undefined : declined
       nodes.push(node)
       pages.push(page)
       hasShadowed ||= (reader.flags & listFlag.hasShadowed) !== 0 && wanted.conflicts === 'last-write-wins'
@@ -171,7 +174,7 @@ export class SharedRanges {
         areProbesEmpty &&= reader.read(name, probeOf(probe), wall)?.entries.length === 0
     }
     const first = pages[0] as Page
-    const isSame = pages.every((page) => isSamePage(page, first))
+    const isSame = pages.every((page) => page === first)
     const { entries, isCut } = isSame ? first : mergeEntryPages(pages, asked.limit, isReverse)
     const isCertain =
       (isCount || wanted.isSkipped === true) &&
@@ -195,11 +198,4 @@ export class SharedRanges {
       this.reads.mayRead(node, partition, ring),
     )
   }
-}
-
-function isSamePage(page: Page, other: Page): boolean {
-  if (page === other) return true
-  const { entries } = other
-  const isAlike = page.isCut === other.isCut && page.entries.length === entries.length
-  return isAlike && page.entries.every((entry, at) => entry === entries[at])
 }

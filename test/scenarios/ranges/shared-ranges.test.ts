@@ -64,6 +64,7 @@ describe('a range from shared memory', () => {
     expect(sharedKeys(world, { from: 'b', limit: 2, isReverse: true })).toEqual(['d', 'c'])
     expect(read(world, { isSkipped: true, limit: 3 })).toMatchObject({ isCut: true, isCertain: true })
     expect(read(world, { limit: 0 })).toMatchObject({ count: 4 })
+    expect(read(world, { ...listing, limit: 3 })).toMatchObject({ isCut: true })
     world.pass(1_000)
     expect(read(world, { limit: 0 })).toMatchObject({ count: 3 })
   })
