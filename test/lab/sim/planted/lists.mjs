@@ -99,4 +99,42 @@ export const listBugs = [
     found,
     focus: { ...focus, kinds: ['wipe'], bucket: { r: 1, w: 3 } },
   },
+  {
+    name: 'a range from shared memory reads one replica too few',
+    near: 19,
+    file: 'runtime/shared/shared-ranges.js',
+    of: 'SharedRanges.coverOf',
+    plant: (coverOf) =>
+      function (replicas, failed) {
+        return coverOf.call(this, { ...replicas, r: Math.max(1, replicas.r - 1) }, failed)
+      },
+    found,
+    focus,
+  },
+  {
+    name: 'a range from shared memory counts replicas that are incomplete, fenced or owed hints',
+    near: 14,
+    file: 'runtime/shared/shared-ranges.js',
+    of: 'SharedRanges.readableOf',
+    plant:
+      (readableOf) =>
+      (...args) =>
+        readableOf.apply({ reads: { mayRead: () => true } }, args),
+    found,
+    focus: { ...focus, kinds: ['wipe', 'kill'], bucket: { r: 1, w: 3 } },
+  },
+  {
+    name: 'a range from shared memory takes a piece that is not loaded for the end of the list',
+    file: 'core/indexing/list-reader.js',
+    of: 'ListReader',
+    plant: (ListReader) =>
+      class extends ListReader {
+        page(...args) {
+          const page = super.page(...args)
+          return typeof page === 'number' ? { positions: [], isCut: false } : page
+        }
+      },
+    found,
+    focus: { ...focus, kinds: ['process', 'process', 'kill'] },
+  },
 ]
