@@ -92,7 +92,7 @@ export const listBugs = [
   },
   {
     name: 'a replica that lacks writes counts for a range',
-    near: 33,
+    near: 42,
     file: 'actors/gateway/range.js',
     of: 'isComplete',
     plant: () => (response) => typeof response !== 'string',
