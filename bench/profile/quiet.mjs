@@ -1,4 +1,4 @@
-// What does a quiet application cost? Makes one durable put every five seconds with default options, and
+// What does a quiet application cost? Makes one durable put every five seconds, with siblings, and
 // measures the CPU time, wake-ups and resident memory of all threads. Redis, which fsyncs every write, is
 // measured together with its client. The contestants mostly sleep, so they run at the same time. Linux only.
 //

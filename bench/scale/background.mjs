@@ -1,6 +1,6 @@
 // Do requests come first while the cluster works on itself? Requests arrive at a fixed rate during each
 // background task (Dynamo 6.5). They are in equal parts durable puts and gets in a last-write-wins bucket,
-// the same in a default bucket with siblings, and cache hits. A latency counts from the request's planned
+// the same in a bucket with siblings, and cache hits. A latency counts from the request's planned
 // arrival. The table shows the percentiles of all requests, the slowest of each kind, and under "blocked" the
 // longest pause of the application's thread. These are medians of the rounds, in milliseconds, whereas the
 // failed requests are summed. It exits with 1 if a request of this build fails.

@@ -1,4 +1,4 @@
-// Does more load complete fewer writes? Each row uses a new cluster with default options, in a new process.
+// Does more load complete fewer writes? Each row uses a new process and cluster, with siblings by default.
 // A burst starts all its writes at once. A sustained run measures the capacity with 256 callers, offers a
 // multiple of it for 12 seconds, and then a fifth of it. Its share is the writes stored per second in the
 // last six seconds, divided by the capacity, and it has recovered when a write takes under 200 ms again.

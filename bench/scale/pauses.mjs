@@ -1,5 +1,5 @@
 // How long does a write wait for one paused node? Each kind of write runs at a fixed rate on three nodes with
-// default options, while each node in turn pauses. The table shows the slowest write in milliseconds, the
+// siblings by default, while each node in turn pauses. The table shows the slowest write in milliseconds, the
 // share of the writes during the pauses that took over 150 ms, and the number that failed.
 //
 //     --only REGEXP     selects among the kinds of writes
