@@ -15,6 +15,11 @@ export function wholeNumber(name, value, least) {
   throw new UsageError(`--${name} must be a whole number of at least ${least}, got "${value}"`)
 }
 
+export function positiveNumber(name, value) {
+  if (Number(value) > 0 && Number.isFinite(Number(value))) return Number(value)
+  throw new UsageError(`--${name} must be a positive number, got "${value}"`)
+}
+
 /** Returns the names that match the regular expression of `--only`. */
 export function selectNames(names, only = '') {
   let pattern

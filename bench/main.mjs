@@ -6,7 +6,7 @@
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { cpus, totalmem } from 'node:os'
 import { fileURLToPath } from 'node:url'
-import { UsageError } from './arguments.mjs'
+import { positiveNumber, UsageError } from './arguments.mjs'
 
 process.env.UV_THREADPOOL_SIZE ??= '16'
 
@@ -39,7 +39,6 @@ if (!names.includes(name)) {
   console.error(`there is no benchmark ${JSON.stringify(name)}; there are ${names.join(', ')}`)
   process.exit(64)
 }
-const seconds = Number(options.seconds ?? 3)
 
 const machine = {
   cpu: cpus()[0]?.model ?? 'unknown',
@@ -53,9 +52,10 @@ console.log(
 )
 const { run } = await import(`./${files.get(name)}`)
 mkdirSync(`${here}/results`, { recursive: true })
+let seconds
 let results
 try {
-  if (!(seconds > 0)) throw new UsageError(`--seconds must be a positive number, got "${options.seconds}"`)
+  seconds = positiveNumber('seconds', options.seconds ?? 3)
   results = await run({ seconds, options, operands, machine })
 } catch (error) {
   if (!(error instanceof UsageError)) throw error

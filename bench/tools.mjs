@@ -156,6 +156,12 @@ export function median(values) {
   return sorted[sorted.length >> 1]
 }
 
+export function chunksOf(items, length) {
+  return Array.from({ length: Math.ceil(items.length / length) }, (_, at) =>
+    items.slice(at * length, (at + 1) * length),
+  )
+}
+
 /**
  * Flushes the writes that a contestant acknowledged from memory, so that the next contestant does not pay for
  * them.
@@ -186,21 +192,31 @@ export async function priced(work, pids = [], settle = undefined) {
  * nanoseconds, because the ticks that `priced` reads are too coarse for a short run. Linux only.
  */
 export function scheduledMicros(pids) {
-  const tasks = [process.pid, ...pids].flatMap((pid) =>
-    readdirSync(`/proc/${pid}/task`).map((task) =>
-      readFileSync(`/proc/${pid}/task/${task}/schedstat`, 'latin1'),
-    ),
-  )
-  return tasks.reduce((sum, text) => sum + Number.parseInt(text, 10) / 1000, 0)
+  return [process.pid, ...pids].reduce((sum, pid) => sum + liveThreadsMicros(pid), 0)
+}
+
+/** Like `scheduledMicros`, but includes the threads that this process has ended, and all finished children. */
+export function familyMicros(pids) {
+  const { user, system } = process.cpuUsage()
+  const children = [process.pid, ...pids].reduce((sum, pid) => sum + tickMicros(pid).children, 0)
+  return pids.reduce((sum, pid) => sum + liveThreadsMicros(pid), user + system + children)
+}
+
+function liveThreadsMicros(pid) {
+  const nanosOf = (task) => Number.parseInt(readFileSync(`/proc/${pid}/task/${task}/schedstat`, 'latin1'), 10)
+  return readdirSync(`/proc/${pid}/task`).reduce((sum, task) => sum + nanosOf(task) / 1000, 0)
+}
+
+/** Returns the CPU time of a process, and of its finished children, in which Redis rewrites its log. */
+function tickMicros(pid) {
+  const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1].split(' ')
+  const [user, system, childUser, childSystem] = fields.slice(11, 15).map((ticks) => Number(ticks) * 10_000)
+  return { own: user + system, children: childUser + childSystem }
 }
 
 function processorMicros(pids) {
   const { user, system } = process.cpuUsage()
-  return pids.reduce((sum, pid) => {
-    const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1].split(' ')
-    // The last two fields cover finished children, in which Redis rewrites its log.
-    return fields.slice(11, 15).reduce((total, ticks) => total + Number(ticks) * 10_000, sum)
-  }, user + system)
+  return pids.map(tickMicros).reduce((sum, { own, children }) => sum + own + children, user + system)
 }
 
 /**

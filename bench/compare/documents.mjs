@@ -8,7 +8,7 @@ import { BentoCache, bentostore } from 'bentocache'
 import { memoryDriver } from 'bentocache/drivers/memory'
 import { seededRandom } from '../../dist/base/random.js'
 import { Cluster } from '../../dist/index.js'
-import { renderers } from '../publish/figures-tables.mjs'
+import { documentsTable } from '../publish/figures-tables.mjs'
 import { kinds, withJson } from '../sample-values.mjs'
 import { openLmdb } from '../stores/embedded.mjs'
 import { openRedis } from '../stores/redis.mjs'
@@ -38,7 +38,7 @@ export async function run({ options }) {
         results.push({ value: kinds[kind].label, keys, stores: await compare(kinds[kind], pattern) })
     }
   }
-  console.log(renderers.documents(results).documents)
+  console.log(documentsTable(results))
   return results
 }
 

@@ -1,8 +1,7 @@
 // How fast is the Redis protocol server compared with Redis? redis-benchmark sets and gets 100,000 keys over
 // 50 connections, without pipelining and with 16 requests per pipeline. The servers take turns. `ringspun
 // serve` runs with three replicas and last-write-wins and `--dw 0`, and Redis with one copy in memory.
-// "CPU µs" is the server's
-// CPU time per request.
+// "CPU µs" is the server's CPU time per request.
 //
 // The options are `--bytes 1024`, `--depths 16`, `--rounds 5` and `--requests 400000`. `--other DIR` adds
 // another build of ringspun (its dist/ directory).

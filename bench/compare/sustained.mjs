@@ -8,7 +8,7 @@
 
 import { seededRandom } from '../../dist/base/random.js'
 import { Cluster } from '../../dist/index.js'
-import { renderers } from '../publish/figures-tables.mjs'
+import { sustainedTable } from '../publish/figures-tables.mjs'
 import { kinds, withJson } from '../sample-values.mjs'
 import { openLmdb, openSqlite } from '../stores/embedded.mjs'
 import { openRedis, openRedisDurable, openRedisReplicated } from '../stores/redis.mjs'
@@ -89,9 +89,8 @@ export async function run({ options }) {
   } finally {
     remove()
   }
-  const results = { seconds, rows }
-  for (const table of Object.values(renderers.sustained(results))) console.log(`\n${table}`)
-  return results
+  for (const name of new Set(rows.map(({ table }) => table))) console.log(`\n${sustainedTable(rows, name)}`)
+  return { seconds, rows }
 }
 
 /** Returns undefined if the store is not installed. */

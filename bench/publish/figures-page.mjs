@@ -10,7 +10,7 @@ export function withBlock(page, name, content) {
   return page.replace(blockNamed(name), () => `${content}\n`)
 }
 
-/** Replaces a table, and lists its section under `versions`, such as "ringspun 0.7.0 on Node.js 24.16.0". */
+/** Replaces a table, and lists its section under `versions`, which names the build and the machine. */
 export function withTable(page, name, table, versions) {
   const changed = withBlock(page, name, table)
   const heading = [...page.split(`<!-- ${name} -->`)[0].matchAll(/^## (.+)$/gm)].at(-1)[1]

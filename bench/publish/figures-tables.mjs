@@ -1,17 +1,6 @@
-// Renders the results of the benchmarks as the Markdown tables of the performance page (figures.mjs).
+// Renders the results of the benchmarks as the Markdown of the manual and the README (figures.mjs).
 
 import { ratio, ratioText } from '../tools.mjs'
-
-/** The names that readers see. A contestant without one is left out. */
-const labels = {
-  'ringspun r=2': 'ringspun, r = 2',
-  'ringspun r=1': 'ringspun, r = 1',
-  redis: 'Redis',
-  lmdb: 'lmdb',
-  sqlite: 'SQLite',
-  'nats kv, 3 replicas': 'NATS KV, 3 replicas',
-  'etcd, 3 members': 'etcd, 3 members',
-}
 
 /** Three significant digits. */
 const number = (value) => (value === undefined ? '' : Number(value.toPrecision(3)).toLocaleString('en'))
@@ -25,54 +14,95 @@ function markdown(titles, rows) {
   return [line(titles), `|${'---|'.repeat(titles.length)}`, ...rows.map(line)].join('\n')
 }
 
-/** For each benchmark, a function that turns its results into sections of the page. */
+/** For each benchmark, a function that turns its results into blocks of the page. */
 export const renderers = {
-  peers: (results) => ({ reads: readsTable(results) }),
-  documents: (results) => ({ documents: documentsTable(results) }),
-  prefix: (results) => ({ prefix: prefixTable(results) }),
+  breadth: (results) => ({ buckets: bucketsTable(results), ...largeCosts(results) }),
   'cache-aside': (results) => ({ 'cache-aside': cacheAsideTable(results) }),
-  keyv: (results) => ({ keyv: keyvTable(results) }),
+  cache: ({ single }) => ({ hits: hitsTable(single) }),
   socket: (results) => ({ socket: socketTable(results) }),
-  sustained: (results) =>
-    Object.fromEntries(results.rows.map(({ table }) => [table, sustainedTable(results, table)])),
-  serial: (results) => ({ serial: serialTable(results) }),
-  exact: (results) => ({ exact: exactTable(results) }),
-  jobs: (results) => ({ jobs: jobsTable(results) }),
   server: (results) => ({ server: serverTable(results) }),
-  cache: ({ single, results }) => ({
-    hits: hitsTable(single),
-    ...(results.length > 0 && { loads: loadsTable(results) }),
-  }),
+  jobs: (results) => ({ jobs: jobsTable(results) }),
 }
 
-function prefixTable(results) {
-  const columns = Object.values(results)
+/** Likewise for the ratios in the README. */
+export const headlines = {
+  breadth: (results) => ({ 'bucket-ratios': bucketRatios(results) }),
+  'cache-aside': (results) => ({ 'cache-ratios': cacheRatios(results) }),
+}
+
+const modeTitles = { exact: 'Exact (default)', lww: 'Last-write-wins', siblings: 'Siblings' }
+const times = (value) => `${Number(value.toPrecision(2)).toLocaleString('en')}×`
+const rowNamed = (results, name) => results.find((result) => result.name === name)
+
+/** One line for each kind of work, with a column for each mode and each peer. */
+export function bucketsTable(results) {
+  const cell = (cost) =>
+    `${number(cost?.cpu)}${cost?.elapsed === undefined ? '' : ` (${number(cost.elapsed)})`}`
+  const firsts = results.filter((result) => result === results.find(({ id }) => id === result.id))
   return markdown(
-    ['Call', ...Object.keys(results).map((size) => `${number(Number(size))} keys`)],
-    columns[0].map(({ call }, at) => [call, ...columns.map((column) => number(column[at].ms))]),
+    ['Work', ...Object.values(modeTitles), 'lmdb-js', 'Redis'],
+    firsts.map(({ id, work, lmdb, redis }) => {
+      const own = Object.keys(modeTitles).map((mode) => rowNamed(results, `${id}-${mode}`)?.ringspun)
+      return [work, ...[...own, lmdb, redis].map(cell)]
+    }),
   )
 }
 
-/** ringspun runs again beside NATS and etcd. That pass is the baseline of their ratios, so it has a row. */
-function readsTable(results) {
-  const all = results.filter((one) => one.what === 'get' && one.inFlight === 64 && one.peer in labels)
-  const baselineOf = ({ pass }) => all.find((one) => one.pass === pass && one.peer === 'ringspun r=2')
-  const isRepeated = (one) => one !== all.find(({ peer }) => peer === one.peer)
+/** Restates the costs per row as the totals that a user waits for, and a large set's cost as a multiple. */
+function largeCosts(results) {
+  const total = (name) => {
+    const { items, ringspun } = rowNamed(results, name)
+    const seconds = (micros) => Number(((micros * items) / 1e6).toPrecision(2))
+    return `${number(items)} rows in ${seconds(ringspun.elapsed)} s, with ${seconds(ringspun.cpu)} s of CPU time`
+  }
+  const growth = (call) => {
+    const [large, small] = [10_000, 10].map(
+      (size) => rowNamed(results, `set${size}-${call}-lww`).ringspun.cpu,
+    )
+    return times(large / small)
+  }
+  return {
+    'bulk-load': [
+      `- An exact bucket loads ${total('putMany20k-exact')}.`,
+      `- A last-write-wins bucket loads ${total('putMany100k-lww')}.`,
+      `- A bucket with siblings loads ${total('putMany100k-siblings')}.`,
+    ].join('\n'),
+    restore: `\`ringspun restore\` restores a last-write-wins bucket of ${total('restore30k-lww')}.`,
+    'large-set':
+      `In a last-write-wins bucket, changing a set of 10,000 members takes ${growth('add-delete')} the CPU time of changing a set of ten.\n` +
+      `For \`has\` the factor is ${growth('has')}, and for \`size\` ${growth('size')}.`,
+  }
+}
+
+function bucketRatios(results) {
+  const names = ['get-exact', 'get-lww', 'range10-lww', 'put-x64-exact', 'put-exact', 'put-20-a-second-lww']
   return markdown(
-    ['Store', 'Replicas', 'Gets/s', 'CPU', roundsRatio],
-    all
-      .filter((one) => !isRepeated(one) || one === baselineOf(one))
-      .map((one) => [
-        `${labels[one.peer]}${isRepeated(one) ? ', beside the servers below' : ''}`,
-        one.copies,
-        number(one.perSecond),
-        number(one.cpu),
-        versus(baselineOf(one), one),
+    ['Call on a bucket', 'Mode', 'Redis', 'lmdb-js'],
+    names
+      .map((name) => rowNamed(results, name))
+      .map(({ work, mode, ringspun, redis, lmdb }) => [
+        work,
+        modeTitles[mode],
+        ...[redis, lmdb].map((peer) => (peer === undefined ? '' : times(peer.cpu / ringspun.cpu))),
       ]),
   )
 }
 
-function documentsTable(results) {
+function cacheRatios({ rows }) {
+  const [own, redis] = ['memory', 'redis'].map((name) =>
+    rows.filter(({ store, value }) => store === name && value === 'row'),
+  )
+  // The rows are in the order of the benchmark's workloads, of which the second mixes hits and misses.
+  return markdown(
+    ['Call on a cache, 400 bytes, one at a time', 'Redis'],
+    Object.entries({ Hit: 0, Miss: 2, '`set`': 3 }).map(([call, at]) => [
+      call,
+      times(redis[at]['median µs'] / own[at]['median µs']),
+    ]),
+  )
+}
+
+export function documentsTable(results) {
   return markdown(
     ['Value', 'Keys', 'Cache hit', 'Bucket get', 'Redis', 'lmdb', 'BentoCache', 'Redis / hit', 'Redis / get'],
     results.map(({ value, keys, stores: { cache, bucket, redis, lmdb, bento } }) => [
@@ -88,20 +118,11 @@ function cacheAsideTable({ rows, breakEven }) {
   const rowsOf = (name) => rows.filter(({ store }) => store === name)
   const redis = rowsOf('redis')
   const table = markdown(
-    [
-      'Value',
-      'Calls',
-      'ringspun, CPU',
-      'Redis, CPU',
-      'ringspun, median µs',
-      'Redis, median µs',
-      'Ratio of medians',
-    ],
+    ['Value', 'Calls', 'ringspun, CPU', 'Redis, CPU', 'ringspun, median µs', 'Redis, median µs'],
     rowsOf('memory').map((own, at) => [
       own.value,
       own.call === 'set' ? '`set`' : `${Math.round(own['hits %'])}% hits`,
       ...['CPU µs', 'median µs'].flatMap((key) => [own[key], redis[at][key]]).map(number),
-      (redis[at]['median µs'] / own['median µs']).toFixed(1),
     ]),
   )
   if (breakEven.every((one) => one['break-even'] === '0%')) return table
@@ -109,34 +130,17 @@ function cacheAsideTable({ rows, breakEven }) {
   return `${table}\n\nBy interpolation, the CPU times are equal at a hit ratio of ${ratios}.`
 }
 
-function keyvTable({ rows }) {
-  const stores = {
-    cache: 'Cache',
-    socket: 'Cache, through the socket',
-    bucket: 'Memory-only bucket, n = 1',
-    redis: 'Redis',
-  }
-  return markdown(
-    ['Behind Keyv', 'Callers', 'Hit', 'Miss', 'Set', 'Delete'],
-    rows.map((row) => [
-      stores[row.store],
-      row.callers,
-      ...[row.hit, row.miss, row.set, row.delete].map(number),
-    ]),
-  )
-}
-
 function socketTable(rows) {
   const calls = ['hit', 'get', 'Redis GET', 'cache set', 'Redis SET']
   return markdown(
-    ['Value', 'Callers', 'Cache hit', 'Bucket get', 'Redis `GET`', 'Cache `set`', 'Redis `SET`'],
+    ['Value', 'Callers', 'Cache hit', 'Last-write-wins `get`', 'Redis `GET`', 'Cache `set`', 'Redis `SET`'],
     rows.map((row) => [row.value, row.callers, ...calls.map((call) => number(row[call]))]),
   )
 }
 
-function sustainedTable({ seconds, rows }, name) {
+export function sustainedTable(rows, name) {
   const all = rows.filter(({ table }) => table === name)
-  const table = markdown(
+  return markdown(
     ['Store', 'Value', 'Keys', 'Puts/s', 'p50, µs', 'p99, µs', 'CPU', 'Ratio'],
     all.map((one) => {
       const own = all.find(({ value, store }) => value === one.value && store === one.baseline)
@@ -144,31 +148,9 @@ function sustainedTable({ seconds, rows }, name) {
       return [one.store, one.value, ...figures, own === one ? '' : (own.perSecond / one.perSecond).toFixed(2)]
     }),
   )
-  return `Each row is one round of ${seconds} seconds with random keys, after a warm-up. The time includes ringspun's final flush.\n\n${table}`
-}
-
-/** Omits the cache rows, whose rounds end before the nodes have spent all their CPU time on them. */
-function serialTable(results) {
-  return markdown(
-    ['Store', 'New, median µs', 'New, CPU', 'Warm, median µs', 'Warm, CPU'],
-    results
-      .filter(({ write }) => write === 'durable put')
-      .map(({ write: _write, store, ...costs }) => [store, ...Object.values(costs).map(number)]),
-  )
 }
 
 const againstRedis = ['Operation', 'ringspun/s', 'CPU', 'Redis/s', 'CPU', roundsRatio]
-
-function exactTable(results) {
-  return markdown(
-    againstRedis,
-    Object.entries(results).map(([what, [own, redis]]) => [
-      what,
-      ...[own.perSecond, own.cpu, redis.perSecond, redis.cpu].map(number),
-      versus(own, redis),
-    ]),
-  )
-}
 
 function jobsTable([own, redis]) {
   return markdown(
@@ -209,9 +191,6 @@ function hitsTable(single) {
     "getOrSet, 'shared'": "`getOrSet`, `values: 'shared'`",
     "peek, 'own'": '`peek`, default',
     "getOrSet, 'own'": '`getOrSet`, default',
-    cacheable: 'cacheable `getOrSet`',
-    BentoCache: 'BentoCache `getOrSet`',
-    "peek, 'shared', each key once": "`peek`, `values: 'shared'`, no key read twice",
     "peek, 'own', each key once": '`peek`, default, no key read twice',
   }
   const micros = (perSecond) => (perSecond === undefined ? '' : Number((1e6 / perSecond).toPrecision(2)))
@@ -222,22 +201,5 @@ function hitsTable(single) {
       micros(single[100][call]),
       micros(single[6_000][call]),
     ]),
-  )
-}
-
-function loadsTable(results) {
-  const find = ({ source, threads }, name) =>
-    results.find((one) => one.source === source && one.threads === threads && one.name === name)
-  return markdown(
-    ['Workload', 'Threads', 'ringspun, one shared cache', 'Redis', 'Redis with client-side caching'],
-    results
-      .filter(({ name }) => name === 'lru-cache')
-      .map((lru) => [
-        lru.source,
-        lru.threads,
-        ...['ringspun, shared', 'redis', 'redis, client-side caching'].map((name) =>
-          (find(lru, name).loads / lru.loads).toFixed(2),
-        ),
-      ]),
   )
 }

@@ -20,6 +20,7 @@ export async function openLmdb(dir, { durable, isBytes = true }) {
   })
   return {
     name,
+    root: store,
     set: (key, value) => store.put(key, value),
     get: async (key) => store.get(key),
     getNow: (key) => store.get(key),

@@ -32,6 +32,7 @@ async function openSingle(name, dir, extra) {
   const client = new Redis({ port, host, enableAutoPipelining: true })
   return {
     name,
+    dir,
     pids: [started.server.pid],
     client,
     set: (key, value) => client.set(key, value),

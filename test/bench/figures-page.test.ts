@@ -8,12 +8,12 @@ const pageOf = (reads: string, writes: string, versions: string) =>
   `## Method\n<!-- versions -->\n${versions}\n<!-- /versions -->\n`
 
 it('a table that is measured again moves to the new version, and the others keep theirs', () => {
-  const partial = withTable(pageOf('a', 'b', '- 0.7.0: Reads; Writes'), 'writes', '$& c', '0.8.0')
-  expect(partial).toBe(pageOf('a', '$& c', '- 0.8.0: Writes\n- 0.7.0: Reads'))
-  expect(withTable(partial, 'writes', '$& c', '0.8.0')).toBe(partial)
-  expect(withTable(partial, 'reads', 'd', '0.8.0')).toBe(pageOf('d', '$& c', '- 0.8.0: Writes; Reads'))
+  const partial = withTable(pageOf('a', 'b', '- old: Reads; Writes'), 'writes', '$& c', 'new')
+  expect(partial).toBe(pageOf('a', '$& c', '- new: Writes\n- old: Reads'))
+  expect(withTable(partial, 'writes', '$& c', 'new')).toBe(partial)
+  expect(withTable(partial, 'reads', 'd', 'new')).toBe(pageOf('d', '$& c', '- new: Writes; Reads'))
 })
 
 it('a table without a place on the page is refused', () => {
-  expect(() => withTable(pageOf('a', 'b', ''), 'jobs', 'c', '0.8.0')).toThrow('no section jobs')
+  expect(() => withTable(pageOf('a', 'b', ''), 'jobs', 'c', 'new')).toThrow('no section jobs')
 })
