@@ -195,7 +195,7 @@ export function scheduledMicros(pids) {
   return [process.pid, ...pids].reduce((sum, pid) => sum + liveThreadsMicros(pid), 0)
 }
 
-/** Like `scheduledMicros`, but includes the threads that this process has ended, and all finished children. */
+/** Like `scheduledMicros`, but includes this process's finished threads, and all finished children. */
 export function familyMicros(pids) {
   const { user, system } = process.cpuUsage()
   const children = [process.pid, ...pids].reduce((sum, pid) => sum + tickMicros(pid).children, 0)

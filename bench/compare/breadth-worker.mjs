@@ -2,10 +2,11 @@
 // children and of its server, so no store pays for another's background work.
 
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
+import { rowsOf } from '../sample-rows.mjs'
 import { openers } from '../stores/buckets.mjs'
 import { familyMicros } from '../tools.mjs'
 import { serveCalls } from '../worker-process.mjs'
-import { groupsAt, rowsOf } from './breadth-workloads.mjs'
+import { groupsAt } from './breadth-workloads.mjs'
 
 /** The peers have little JavaScript to compile, and vary less. */
 const peerShares = { warmUp: 0.2, measured: 0.5 }

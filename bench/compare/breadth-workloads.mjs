@@ -12,59 +12,30 @@
 
 import { appendFileSync, copyFileSync, createReadStream, mkdirSync, writeFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
+import {
+  check,
+  countAsync,
+  countSync,
+  keyOf,
+  listOf,
+  prefixOf,
+  recordOf,
+  redisValues,
+  rowsOf,
+  scanRedis,
+  scoreOf,
+  smallKeys,
+} from '../sample-rows.mjs'
 import { modes } from '../stores/buckets.mjs'
 import { openRedis } from '../stores/redis.mjs'
 import { chunksOf } from '../tools.mjs'
 
 const { parse, stringify } = JSON
-const smallKeys = 2_000
 const patient = { timeout: 60_000 }
 
-const listOf = (length, itemOf) => Array.from({ length }, (_, i) => itemOf(i))
 const below = (limit) => Math.floor(Math.random() * limit)
 const counted = (count) => count.toLocaleString('en')
 const forAllStores = (call) => ({ ringspun: call, lmdb: call, redis: call })
-
-/** Ten consecutive keys share a prefix. */
-const prefixOf = (i) => `u${String(Math.floor(i / 10)).padStart(6, '0')}:`
-const keyOf = (i) => prefixOf(i) + (i % 10)
-/** The scores of `keys` rows are a permutation of their numbers. */
-const scoreOf = (i, keys) => (i * 7_919) % keys
-const recordOf = (i, keys = smallKeys) => ({
-  id: i,
-  score: scoreOf(i, keys),
-  text: Math.random().toString(36).padEnd(13, '0').repeat(6),
-})
-export const rowsOf = (keys) => listOf(keys, (i) => [keyOf(i), recordOf(i, keys)])
-
-function check(found, expected) {
-  if (found !== expected) throw new Error(`a store returned ${found} instead of ${expected}`)
-}
-
-/** Reads the value of every item, because a store may decode it only then. */
-function countSync(items) {
-  let count = 0
-  for (const item of items) if ((item.value ?? item) !== undefined) count++
-  return count
-}
-
-async function countAsync(items) {
-  let count = 0
-  for await (const item of items) if ((item.value ?? item) !== undefined) count++
-  return count
-}
-
-const redisValues = async (client, keys) => (await client.mget(await keys)).map((text) => parse(text))
-
-/** Passes the keys of `rowsOf` to `visit` in batches, and returns their number. */
-async function scanRedis(client, visit) {
-  let count = 0
-  for await (const keys of client.scanStream({ count: 1_000, match: 'u*' })) {
-    if (keys.length > 0) await visit(keys)
-    count += keys.length
-  }
-  return count
-}
 
 const concurrent = (row) => ({ ...row, work: `${row.work}, 64 at once`, inFlight: 64, warmUp: 3 })
 /** The concurrent row comes first, and warms up the code of the other. */

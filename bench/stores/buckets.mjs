@@ -60,7 +60,7 @@ const scripts = {
   },
 }
 
-/** Automatic pipelining only delays a single request, so `pipelined` is a second client for concurrent ones. */
+/** Automatic pipelining only delays a single request, so only the client `pipelined` uses it. */
 async function openRedisClients({ dir }) {
   const server = await openRedisDurable(dir)
   if (server === undefined) return undefined
