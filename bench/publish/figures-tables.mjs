@@ -4,7 +4,6 @@ import { ratio, ratioText } from '../tools.mjs'
 
 /** Three significant digits. */
 const number = (value) => (value === undefined ? '' : Number(value.toPrecision(3)).toLocaleString('en'))
-const versus = (own, other, key) => (own === other ? '' : ratioText(ratio(own, other, key)))
 
 /** This ratio need not be the quotient of the medians beside it, so its title says what it is. */
 const roundsRatio = 'Median ratio of the rounds'
@@ -21,7 +20,6 @@ export const renderers = {
   cache: ({ single }) => ({ hits: hitsTable(single) }),
   socket: (results) => ({ socket: socketTable(results) }),
   server: (results) => ({ server: serverTable(results) }),
-  jobs: (results) => ({ jobs: jobsTable(results) }),
 }
 
 /** Likewise for the ratios in the README. */
@@ -150,24 +148,9 @@ export function sustainedTable(rows, name) {
   )
 }
 
-const againstRedis = ['Operation', 'ringspun/s', 'CPU', 'Redis/s', 'CPU', roundsRatio]
-
-function jobsTable([own, redis]) {
-  return markdown(
-    againstRedis,
-    Object.keys(own)
-      .filter((what) => `${what}, CPU` in own)
-      .map((what) => [
-        what,
-        ...[own, redis].flatMap((one) => [one[what], one[`${what}, CPU`]]).map(number),
-        versus(own, redis, what),
-      ]),
-  )
-}
-
 function serverTable(results) {
   return markdown(
-    againstRedis,
+    ['Operation', 'ringspun/s', 'CPU', 'Redis/s', 'CPU', roundsRatio],
     results
       .filter(({ server }) => server === 'ringspun')
       .map((own) => {
@@ -178,7 +161,7 @@ function serverTable(results) {
         return [
           `${command.toUpperCase()}${depth === 1 ? '' : `, ${depth} per pipeline`}`,
           ...[own.perSecond, own.cpu, redis.perSecond, redis.cpu].map(number),
-          versus(own, redis),
+          ratioText(ratio(own, redis)),
         ]
       }),
   )

@@ -21,7 +21,6 @@ const benchmarks = {
   cache: ['--only', 'single'],
   socket: [],
   server: ['--requests', '200000'],
-  jobs: [],
 }
 
 export async function run({ options }) {
@@ -29,6 +28,7 @@ export async function run({ options }) {
   const names = options.measure?.split(',') ?? Object.keys(benchmarks)
   if (!names.every((name) => Object.hasOwn(benchmarks, name)))
     throw new UsageError(`--measure takes ${Object.keys(benchmarks).join(', ')}; got "${options.measure}"`)
+  rewrite('docs/reference/performance.md', { peers: describePeers() }, withBlock)
   const blocks = {}
   for (const name of names) {
     const load = (await isBusy()) ? 'while other programs kept the machine busy' : 'otherwise idle'
@@ -42,7 +42,6 @@ export async function run({ options }) {
     rewrite('README.md', headlines[name]?.(results) ?? {}, withBlock)
     Object.assign(blocks, own)
   }
-  rewrite('docs/reference/performance.md', { peers: describePeers() }, withBlock)
   console.log(
     '\nrewrote docs/reference/performance.md and README.md: check their text against the new figures',
   )
@@ -67,6 +66,6 @@ function describePeers() {
   const redis = /\d+\.\d+\.\d+/.exec(
     spawnSync('redis-server', ['--version'], { encoding: 'utf8' }).stdout,
   )?.[0]
-  const { ioredis, lmdb, bullmq, 'lru-cache': lru } = devDependencies
-  return `The peers are Redis ${redis} with ioredis ${ioredis}, lmdb-js ${lmdb}, lru-cache ${lru} and BullMQ ${bullmq}.`
+  const { ioredis, lmdb, 'lru-cache': lru } = devDependencies
+  return `The peers are Redis ${redis} with ioredis ${ioredis}, lmdb-js ${lmdb} and lru-cache ${lru}.`
 }
