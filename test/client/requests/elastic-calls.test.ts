@@ -25,7 +25,8 @@ function open(onPublished = (_envelope) => {}) {
   const meter = new Meter(new Counters(createCounters()), 70)
   const requests = new Requests(70, meter, path, { started: onPublished, ended: () => {} })
   onTestFinished(() => requests.close())
-  const core = { current: { requests, pausedReads: new PausedReads(), timeoutMs, isTimeoutElastic: true } }
+  const [pausedReads, longWaits] = [new PausedReads(), { report() {} }]
+  const core = { current: { requests, pausedReads, longWaits, timeoutMs, isTimeoutElastic: true } }
   const put = (hash: number, waits = {}) => {
     const write = { type: 'put', change: 'value', condition: 'none', conflicts: 'siblings', value: [] }
     const message = { ...write, key: `b\0${hash}`, hash }

@@ -34,7 +34,7 @@ function open(gate?: ReadinessGate) {
   const requests = new Requests(70, new Meter(new Counters(createCounters()), 70), path as never)
   onTestFinished(() => requests.close())
   const pausedReads = new PausedReads()
-  const core = { current: { requests, pausedReads, timeoutMs: 60_000 } } as never
+  const core = { current: { requests, pausedReads, longWaits: { report() {} }, timeoutMs: 60_000 } } as never
   const write = {
     type: 'put',
     hash: 1,
