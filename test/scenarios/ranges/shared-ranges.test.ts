@@ -170,3 +170,18 @@ describe('a range from shared memory', () => {
     ])
   })
 })
+
+it('ranges fail with index-too-large while the memory of the lists cannot grow, and writes continue', () => {
+  const world = startWorld({ seed: 11, nodes: 1 })
+  const alone = { r: 1, n: 1, limit: 1 }
+  expect(keys(world, alone)).toEqual([])
+  const grow = vi.spyOn(nodeOf(world, 1).listMemory as SharedArrayBuffer, 'grow').mockImplementation(() => {
+    throw new RangeError('out of memory')
+  })
+  const padding = '.'.repeat(2_000)
+  for (let at = 0; at < 50; at++) place(world, `${at}${padding}`, at, { w: 1, dw: 0 })
+  expect([sharedKeys(world, alone), keys(world, alone)]).toEqual([unkept, 'index-too-large'])
+  grow.mockRestore()
+  world.pass(60_000)
+  expect([keys(world, alone), sharedKeys(world, alone)]).toEqual([[`0${padding}`], [`0${padding}`]])
+})

@@ -325,7 +325,7 @@ export const transactionBugs = [
   },
   {
     name: 'a range omits the committed keys that cannot be unlocked',
-    near: 112,
+    near: 121,
     faults: { fullDisks: 2, ...slow(1_000, 'write') },
     file: 'transactions/snapshot-range.js',
     of: 'SnapshotRange.addEntriesOf',
