@@ -36,8 +36,8 @@ const wordsPerMarkLog2 = 9
 const firstMarkByte = 64
 /** Longer than any key with its indexed fields. */
 const entryLengthMax = 4 * limits.keyBytesMax
-/** The lists may take this many times a node's `memory`, because each index has an entry per object. */
-const memoryFactor = 16
+/** The lists may take this many times a node's `memory`: 17 entries per object, in half-empty blocks. */
+const memoryFactor = 64
 
 const float = new Float64Array(1)
 const halves = new Int32Array(float.buffer)

@@ -138,7 +138,8 @@ export class LocalNodes {
     const { memory, nodes, threads } = this.settings
     // Only without worker threads does a collection cost more than the cluster's start.
     const used = 3 * this.machine.status.greatest('bufferBytes')
-    const resident = threads === 0 ? nodes * (emptyNodeBytes + used) : undefined
+    const listBytes = this.shared.lists.reduce((sum, lists) => sum + (lists?.byteLength ?? 0), 0)
+    const resident = threads === 0 ? nodes * (emptyNodeBytes + used) + listBytes : undefined
     setImmediate(() => collectSharedMemorySoon(memory * nodes, resident)).unref()
   }
 

@@ -103,3 +103,28 @@ test.runIf(process.platform === 'linux')(
     await expect.poll(read).toEqual({ entries: 310, sent: 0 })
   },
 )
+
+test('indexes far larger than their bucket fit a small memory, and are collected after the close', async () => {
+  const memory = 4 * 1024 * 1024
+  const cluster = await open({ nodes: 1, threads: 0, memory })
+  const fields = [...'abcdefgh']
+  const rotations = fields.map((_, at) => [...fields.slice(at), ...fields.slice(0, at)])
+  const orders = rotations.flatMap((order) => [order, order.toReversed()])
+  const wide = Object.fromEntries(orders.map((order) => [order.join(''), order]))
+  const bucket = cluster.bucket('rows', { conflicts: 'last-write-wins', indexes: wide })
+  const value = Object.fromEntries(fields.map((field) => [field, field.repeat(1_000)]))
+  for (const index of Object.keys(wide)) await bucket.count({ index })
+  await bucket.putMany(rows(300).map(([key]) => [key, value]))
+  for (const index of Object.keys(wide)) expect(await bucket.count({ index }), index).toBe(300)
+
+  // A collection is prompted with an ordinary buffer that is as large as the nodes' `memory`.
+  const construct = vi.fn((target: ArrayBufferConstructor, args: unknown[]) =>
+    Reflect.construct(target, args),
+  )
+  vi.stubGlobal('ArrayBuffer', new Proxy(ArrayBuffer, { construct }))
+  onTestFinished(() => void vi.unstubAllGlobals())
+  await cluster.close()
+  await expect
+    .poll(() => construct.mock.calls.map(([, [bytes]]) => bytes), { timeout: 5_000 })
+    .toContain(memory)
+})
