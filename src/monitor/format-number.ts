@@ -17,13 +17,11 @@ export function duration(ms: number | null | undefined, digits = 2): string {
   return `${Math.floor(seconds / 3600)} h ${Math.floor((seconds % 3600) / 60)} min`
 }
 
-/**
- * Without `decimals`, a percentage has two significant digits, and above 99 % enough to tell it from 100 %.
- */
+/** Without `decimals`, it shows one decimal, or enough to tell the percentage from 0 % and 100 %. */
 export function percent(share: number, decimals?: number): string {
   const value = 100 * share
   if (decimals !== undefined) return `${value.toFixed(decimals)} %`
-  if (value <= 99 || value >= 100) return `${significant(value, value < 100 ? 2 : 3)} %`
+  if (value <= 99 || value >= 100) return `${significant(value, value < 10 ? 2 : 3)} %`
   return `${significant(100 - significant(100 - value, 2), 12)} %`
 }
 

@@ -81,6 +81,7 @@ test('numbers are rounded and given a suitable unit', () => {
     '0.013 %',
     '0 %',
   ])
+  expect([0.9851, 0.874, 0.0234].map((share) => percent(share))).toEqual(['98.5 %', '87.4 %', '2.3 %'])
   expect([percent(0.5, 1), percent(0.126, 0), duration(20.44, 3)]).toEqual(['50.0 %', '13 %', '20.4 ms'])
   expect([999, 1000, 3 * 2 ** 30].map(bytes)).toEqual(['999 B', '0.977 KiB', '3 GiB'])
 })
