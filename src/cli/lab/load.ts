@@ -1,6 +1,7 @@
 // `ringspun load`: runs a workload against a cluster or a server, shows its progress, and prints a table of
 // results. The exit code gives the verdict.
 
+import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { extname } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -302,7 +303,11 @@ async function measure(
   const { checkLoadOptions } = await import('../../lab/load/options.js')
   const { isCustomSource } = await import('../../lab/load/workload-source.js')
   const { client, workload } = checkLoadOptions({ ...common, sla: [], target: given[0] ?? 'cluster:' })
-  const isCustom = await isCustomSource(workload, client.parameters)
+  // Node.js would otherwise exit with 0, as if the run had passed.
+  const stuck = once(process, 'beforeExit').then(() => {
+    throw new UsageError(`cannot load the workload ${workload}: it awaits a promise that never settles`)
+  })
+  const isCustom = await Promise.race([isCustomSource(workload, client.parameters), stuck])
   const targets = given.length > 0 ? given : [isCustom ? 'empty:' : 'cluster:']
   const progress = new LoadProgress(targets, client, isQuiet, isCustom)
   const interruption = new AbortController()
@@ -353,4 +358,9 @@ async function list(): Promise<number> {
   return 0
 }
 
-export const load = { run, help }
+/** A timer or a connection that the workload's module has left open would keep this process alive. */
+function exitAfterOutput(): void {
+  setTimeout(() => process.stdout.write('', () => process.exit()), 1_000).unref()
+}
+
+export const load = { run: (args: readonly string[]) => run(args).finally(exitAfterOutput), help }

@@ -99,6 +99,18 @@ test('a TypeScript module runs in processes if Node.js can run it, and is otherw
   else expect([shown.status, shown.stderr]).toEqual([64, expect.stringMatching(/Node\.js\s+22\.18/)])
 })
 
+test('the command exits with its verdict although the module has left a timer running', () => {
+  const source = `setInterval(() => {}, 1000)
+    export const workload = { operations: { idle() {} }, checks: { fails: () => false } }`
+  const { status, stdout } = ringspun('load', '--workload', moduleWith(source), '--requests', '4', '--json')
+  expect([status, JSON.parse(stdout).verdict]).toEqual([1, 'failed'])
+})
+
+test('a module that never finishes loading is refused', () => {
+  const { status, stderr } = ringspun('load', '--workload', moduleWith('await new Promise(() => {})'))
+  expect([status, stderr]).toEqual([64, expect.stringMatching(/never\s+settles/)])
+})
+
 test('client processes inherit the flags that load TypeScript, but no script and no inspector port', () => {
   const loaders = ['--import', 'tsx', '--experimental-strip-types']
   expect(loaderFlags(['--inspect=9230', ...loaders, '-e', 'run()'])).toEqual(loaders)
