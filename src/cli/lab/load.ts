@@ -21,6 +21,7 @@ import {
   UsageError,
 } from '../terminal/arguments.js'
 import {
+  afterOutput,
   canShowProgress,
   clearProgress,
   print,
@@ -360,7 +361,7 @@ async function list(): Promise<number> {
 
 /** A timer or a connection that the workload's module has left open would keep this process alive. */
 function exitAfterOutput(): void {
-  setTimeout(() => process.stdout.write('', () => process.exit()), 1_000).unref()
+  setTimeout(() => afterOutput(() => process.exit()), 1_000).unref()
 }
 
 export const load = { run: (args: readonly string[]) => run(args).finally(exitAfterOutput), help }

@@ -25,6 +25,11 @@ export function printJson(value: unknown): void {
   print(JSON.stringify(value, null, 2).split('\n'))
 }
 
+/** Calls `next` once everything printed so far has been written to standard output. */
+export function afterOutput(next: () => void): void {
+  process.stdout.write('', next)
+}
+
 /** Whether standard error is a terminal, where `showProgress` can redraw a line. */
 export function canShowProgress(): boolean {
   return process.stderr.isTTY === true
