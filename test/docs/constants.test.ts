@@ -210,7 +210,7 @@ const statements: Record<string, readonly (readonly [phrase: string, ...values: 
     ['the first # bytes', limits.indexedTextBytesMax],
     ['in shared memory, up to #', limits.listCacheBytesMax],
     ['A `count` of up to # entries', limits.sharedCountMax],
-    ['more than # of shared memory', limits.listMemoryBytesMax],
+    ['fit into # of shared memory', limits.listMemoryBytesMax],
     ['indexes exceed #', limits.sortedBytesMax],
   ],
   'docs/guides/transactions.md': [
