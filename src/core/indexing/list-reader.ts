@@ -20,7 +20,7 @@ const triesMax = 4
 /** A change holds a lock for about this many loads. A node that holds it longer may be paused or dead. */
 const spinsMax = 512
 /** The most names whose lists a reader remembers. */
-const namesMax = 4096
+const namesMax = 65_536
 
 export class ListReader extends ListView {
   /** The `listFlag`s of the list at the instant of the last page. */
