@@ -243,11 +243,16 @@ export function withRemedy(error: RingspunError, remedy: string): RingspunError 
   return Object.assign(error, { remedy })
 }
 
+/** Removes the note on the outcome of one request, which may contradict the outcome of the whole call. */
+export function withoutOutcome(message: string): string {
+  return message.replace(/ \((no effect|may have happened)\)|, (no effect|may have happened)(?=\))/, '')
+}
+
 /** Returns the error for a call that has already had an effect. A refusal keeps its code, but is none. */
 export function afterEffect(error: unknown): unknown {
   if (!(error instanceof RingspunError) || error.outcome !== 'refused') return error
   const { code, message, details, cause, remedy, stack } = error
-  const copy = new RingspunError(code, message.replace(' (no effect)', ''), details, cause)
+  const copy = new RingspunError(code, withoutOutcome(message), details, cause)
   return Object.assign(copy, { outcome: 'indeterminate', remedy, stack })
 }
 

@@ -5,7 +5,7 @@
 // Invariants: the function sees only values that the keys held at one moment. A transaction that holds locks
 // waits only for keys that sort after them, so transactions cannot deadlock.
 
-import { isTemporary, RingspunError, withRemedy } from '../base/errors.js'
+import { isTemporary, RingspunError, withoutOutcome, withRemedy } from '../base/errors.js'
 import { bucketOf, bucketPrefix } from '../base/internal-key.js'
 import { limits } from '../base/limits.js'
 import type { Key, Millis } from '../base/units.js'
@@ -343,7 +343,7 @@ export class Transaction {
   }
 
   private failure(when: string, cause: RingspunError | undefined): RingspunError {
-    const reason = `the transaction timed out ${when}${cause ? `: ${cause.message}` : ''} (no effect)`
+    const reason = `the transaction timed out ${when}${cause ? `: ${withoutOutcome(cause.message)}` : ''} (no effect)`
     const error = new RingspunError('expired', reason, { tries: this.tries }, cause)
     if (this.conflicts < optimisticTries) return error
     const remedy = `other writes changed the keys during ${this.conflicts} tries: check that the function does not write these keys itself, or raise the \`timeout\``
@@ -370,7 +370,7 @@ function tooLate(): RingspunError {
 
 function inDoubt(error: unknown): RingspunError {
   const isIndeterminate = error instanceof RingspunError && error.outcome === 'indeterminate'
-  const reason = `the transaction may have committed: ${(error as Error).message}`
+  const reason = `the transaction may have committed: ${withoutOutcome((error as Error).message)}`
   return new RingspunError(isIndeterminate ? error.code : 'quorum-lost', reason, {}, error)
 }
 
@@ -378,7 +378,7 @@ function withoutEffect(error: unknown): unknown {
   if (!(error instanceof RingspunError)) return error
   return new RingspunError(
     error.code,
-    `the transaction had no effect: ${error.message}`,
+    `the transaction had no effect: ${withoutOutcome(error.message)}`,
     error.details,
     error,
   )

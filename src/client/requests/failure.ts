@@ -14,7 +14,7 @@ import type { ClientMessage, Message } from '../../core/protocol/envelope.js'
 import type { Put } from '../../core/protocol/write.js'
 import { isLocked } from '../../core/versions/lock-version.js'
 import { now } from '../../runtime/threads/clock.js'
-import { recordsBucket } from '../../transactions/ports.js'
+import { isTransactionBucket, recordsBucket } from '../../transactions/ports.js'
 import { userKey } from '../arguments/keys.js'
 import type { Deadline } from './window/deadline.js'
 
@@ -72,7 +72,8 @@ export function keyFailure(
   if (code === 'memory-full' && bucketOf(internalKey) === recordsBucket)
     return new RingspunError(code, reason, { ...details, bucket: details['lacksRoom'] })
   const [bucket, key] = [bucketOf(internalKey), userKey(internalKey).toString()]
-  const what = `${verb} ${JSON.stringify(key.slice(0, shownMax))} in ${bucket}`
+  const shown = isTransactionBucket(bucket) ? 'a record' : JSON.stringify(key.slice(0, shownMax))
+  const what = `${verb} ${shown} in ${bucket}`
   // In Node.js 20, adding properties after a spread takes longer than creating the error.
   const all = Object.assign({}, details, { bucket, key })
   return new RingspunError(code, `${what}: ${withNotes(reason, notes)}`, all)
