@@ -206,7 +206,8 @@ export function verdictLines(report: LoadReport): string[] {
 
 function outcomeLines(report: LoadReport): string[] {
   const { verdict, problems, invariants } = report
-  const holding = invariants?.filter(({ problem }) => problem === undefined) ?? []
+  const holding =
+    invariants?.filter(({ problem, isUndecided }) => problem === undefined && !isUndecided) ?? []
   if (problems.length > 0)
     return [...holding.map(({ name }) => `the check "${name}" holds`), ...problemLines(report)]
   if (verdict !== 'passed')
@@ -374,7 +375,9 @@ export function notesOf(report: LoadReport): string[] {
     const action = actionOf(event.text)
     lines.push(`at ${event.second} s: ${action}: ${event.error ?? outcomeOf(event, report.seconds)}`)
   }
-  for (const result of sla) if (result.holds) lines.push(`${result.text} is met: ${describeResult(result)}`)
+  // A trial can meet its latency targets and still be rejected, for example because it did not keep up.
+  if (search === undefined || search.rate !== undefined)
+    for (const result of sla) if (result.holds) lines.push(`${result.text} is met: ${describeResult(result)}`)
   if (search?.rate !== undefined)
     lines.push(`the highest rate that meets the service level is ${perSecond(search.rate)} per second`)
   for (const [name, counts] of Object.entries(report.calls ?? {})) {

@@ -27,6 +27,7 @@ import {
   print,
   printError,
   printJson,
+  reserveOutput,
   showProgress,
 } from '../terminal/output.js'
 import { onStopSignal } from '../terminal/signals.js'
@@ -234,6 +235,7 @@ async function run(args: readonly string[]): Promise<number> {
   const targets = listOption(given, 'target')
   const common = loadOptions(given)
   const isJson = given['json'] === true
+  if (isJson) reserveOutput()
   const http = readHttp(given)
   if (given['scale'] === true) {
     const { showScale } = await import('./load-scale.js')
@@ -316,7 +318,7 @@ async function measure(
     const rest = client.keep
       ? 'the written keys'
       : 'and deleting the written keys (press Ctrl+C again to leave them)'
-    progress.say(`stopping early: ${isCustom ? 'running the checks' : `verifying ${rest}`}`)
+    progress.say(isCustom ? 'stopping early' : `stopping early: verifying ${rest}`)
     interruption.abort()
   })
   const page = new LoadPage(http)

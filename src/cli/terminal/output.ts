@@ -3,6 +3,7 @@
 // Invariant: each line is escaped by `printable`, so user data can neither control the terminal nor add a
 // line of its own.
 
+import { syncBuiltinESMExports } from 'node:module'
 import { printable } from '../../base/printable.js'
 
 const clearLine = '\r\x1b[K'
@@ -11,9 +12,19 @@ function textOf(lines: readonly string[]): string {
   return `${lines.map(printable).join('\n')}\n`
 }
 
+let reserved: NodeJS.WriteStream | undefined
+
+/** Keeps standard output for `print`. Other code, including threads that start later, gets standard error. */
+export function reserveOutput(): void {
+  reserved ??= process.stdout
+  Object.defineProperty(process, 'stdout', { value: process.stderr })
+  syncBuiltinESMExports()
+}
+
 /** Prints to standard output. */
 export function print(lines: readonly string[]): void {
-  process.stdout.write(textOf(lines))
+  const output = reserved ?? process.stdout
+  output.write(textOf(lines))
 }
 
 /** Prints to standard error. */
@@ -27,7 +38,8 @@ export function printJson(value: unknown): void {
 
 /** Calls `next` once everything printed so far has been written to standard output. */
 export function afterOutput(next: () => void): void {
-  process.stdout.write('', next)
+  const output = reserved ?? process.stdout
+  output.write('', next)
 }
 
 /** Whether standard error is a terminal, where `showProgress` can redraw a line. */

@@ -290,6 +290,7 @@ export class Client implements ClientControl {
   end(): void {
     this.isEnding = true
     this.loop?.end()
+    if (this.workload instanceof CustomRun) this.workload.end()
   }
 
   check(hasEvicted: boolean, isTargetGone: boolean): Promise<Findings> {

@@ -3,9 +3,11 @@
 // Invariant: every call that has started is counted exactly once, as acknowledged, refused or indeterminate.
 
 import { type Random, randomBelow, seededRandom } from '../../base/random.js'
+import type { Millis } from '../../base/units.js'
 import type { AnyCluster, AttachedCluster } from '../../client/api/api.js'
 import { describe } from '../../client/arguments/keys.js'
 import type { Receiver } from '../../redis-client/pipe.js'
+import { clearTimeout, setTimeout } from '../../runtime/threads/clock.js'
 import {
   type AnyCustomWorkload,
   type CallCounts,
@@ -67,6 +69,10 @@ class Context implements WorkloadContext {
   }
 }
 
+/** A run that was stopped earlier still runs its checks. No signal is left to end them, so this does. */
+const checksAfterStopMs: Millis = 5_000
+const interrupted = Symbol('interrupted')
+
 export class CustomRun implements AnyWorkload {
   readonly operationTypes: readonly string[]
   readonly tally: Tally
@@ -77,6 +83,9 @@ export class CustomRun implements AnyWorkload {
   private cluster: AttachedCluster | undefined
   private state: unknown
   private isOpen = false
+  private isStopped = false
+  /** Ends the current wait for the workload's code, which itself cannot be canceled. */
+  private interrupt = (): void => {}
 
   constructor(
     private readonly workload: AnyCustomWorkload,
@@ -92,23 +101,44 @@ export class CustomRun implements AnyWorkload {
 
   async open(cluster: AttachedCluster | undefined): Promise<void> {
     this.cluster = cluster
-    this.state = await this.workload.open?.(this.context())
-    if (this.settings.client === 0) await this.workload.setup?.(this.context(), this.state)
-    this.isOpen = true
+    if (this.isStopped) return
+    const interruption = this.nextInterruption()
+    this.state = await Promise.race([this.workload.open?.(this.context()), interruption])
+    if (this.settings.client === 0 && !this.isStopped)
+      await Promise.race([this.workload.setup?.(this.context(), this.state), interruption])
+    this.isOpen = !this.isStopped
   }
 
-  /** Runs every check, even after one has failed. Runs none if the run was stopped before its setup. */
+  /** Stops waiting for `open`, `setup` or the checks. */
+  end(): void {
+    this.isStopped = true
+    this.interrupt()
+  }
+
+  private nextInterruption(): Promise<typeof interrupted> {
+    return new Promise((resolve) => {
+      this.interrupt = () => resolve(interrupted)
+    })
+  }
+
+  /** Runs every check, even after one has failed. Runs none if the run was stopped before its setup ended. */
   async runChecks(calls: Calls): Promise<Invariant[]> {
     const invariants: Invariant[] = []
-    for (const [name, check] of Object.entries((this.isOpen && this.workload.checks) || {})) {
+    const interruption = this.nextInterruption()
+    const timer = this.isStopped ? setTimeout(this.interrupt, checksAfterStopMs) : undefined
+    let result: unknown = this.isOpen ? undefined : interrupted
+    for (const [name, check] of Object.entries(this.workload.checks ?? {})) {
       try {
-        const result = await check(Object.assign(this.context(), { calls }), this.state)
+        const context = Object.assign(this.context(), { calls })
+        if (result !== interrupted) result = await Promise.race([check(context, this.state), interruption])
         const holds = result === undefined || result === true
-        invariants.push({ name, problem: holds ? undefined : `it returned ${describe(result)}` })
+        if (result === interrupted) invariants.push({ name, problem: undefined, isUndecided: true })
+        else invariants.push({ name, problem: holds ? undefined : `it returned ${describe(result)}` })
       } catch (error) {
         invariants.push({ name, problem: messageOf(error) })
       }
     }
+    if (timer !== undefined) clearTimeout(timer)
     return invariants
   }
 

@@ -92,10 +92,8 @@ const workloadShape: Shape<CustomWorkload> = {
   checks: record,
 }
 
-const operationShape: Shape<WeightedOperation> = {
-  weight: satisfying('a number from 0', (weight) => Number.isFinite(weight) && (weight as number) >= 0),
-  run: onUse,
-}
+const operationShape: Shape<WeightedOperation> = { weight: onUse, run: onUse }
+const checkWeight = satisfying('a number from 0', (value) => Number.isFinite(value) && (value as number) >= 0)
 
 export interface NamedOperation extends Required<WeightedOperation<unknown>> {
   readonly name: string
@@ -123,7 +121,9 @@ export function operationsOf(workload: AnyCustomWorkload): NamedOperation[] {
     const operation = typeof given === 'object' && given !== null ? given : { run: given }
     checkOptions(operation, operationShape, subject)
     callable('a function, or an object with the function run')(subject, operation.run)
-    return { name, weight: operation.weight ?? 1, run: operation.run }
+    const { weight = 1 } = operation
+    checkWeight(`the weight of ${subject}`, weight)
+    return { name, weight, run: operation.run }
   })
   if (operations.some(({ weight }) => weight > 0)) return operations
   throw optionError('workload', 'the workload needs at least one operation with a weight above 0')

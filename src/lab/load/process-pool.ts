@@ -53,6 +53,8 @@ function startProcess(task: ProcessTask): { control: ClientControl; pid: number;
   const program = new URL('./client-process.js', import.meta.url)
   const { child, died, stop } = startChild(program, 'a client process of the load generator', {
     execArgv: loaderFlags(),
+    // With --json, `process.stdout` is standard error. In a worker thread, it has no descriptor.
+    stdio: ['inherit', process.stdout.fd ?? 'inherit', 'inherit', 'ipc'],
   })
   child.send?.(task, () => {})
   const remote = wrap<ClientControl & { run(part: Part): Promise<PartResult> }>(

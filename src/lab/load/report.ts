@@ -151,8 +151,10 @@ export interface Check {
 export interface Invariant {
   /** The check's key in the workload's `checks`. */
   readonly name: string
-  /** Why the check failed. Undefined if it holds. */
+  /** Why the check failed. Undefined if it holds or is undecided. */
   readonly problem: string | undefined
+  /** True if the run was stopped before the check had a result. */
+  readonly isUndecided?: boolean
 }
 
 export interface EventReport {

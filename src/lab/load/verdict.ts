@@ -46,6 +46,8 @@ export function judgeRun(report: Evidence, unchecked: string | undefined): Judge
   )
   if (report.operations === 0) doubts.push('the run was stopped before it measured anything')
   else if (doubt !== undefined) doubts.push(doubt)
+  for (const { name, isUndecided } of report.invariants ?? [])
+    if (isUndecided) doubts.push(`the run was stopped before the check "${name}" had a result`)
   if (isMostlyUnsent(report))
     doubts.push(`${describeUnsent(report)}, so the target did not get the requested load`)
   if (doubts.length > 0) return { verdict: 'not-verified', problems: doubts, warnings }

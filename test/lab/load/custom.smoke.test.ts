@@ -1,10 +1,13 @@
 // Runs workloads of the user's own functions through the whole generator, in the calling thread.
 
 import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { render } from '../../../dist/cli/lab/load-report.js'
 import { runLoad } from '../../../dist/lab/load/index.js'
-import { openCluster } from '../../runtime/threads/cluster-helpers.js'
+import { ringspun } from '../../cli/helpers.js'
+import { openCluster, temporary } from '../../runtime/threads/cluster-helpers.js'
 
 const nothing = async () => {}
 
@@ -91,6 +94,41 @@ test.each([
   expect(report).toMatchObject({ verdict, problems: problems.map((each) => expect.stringMatching(each)) })
 })
 
+test.each(['open', 'setup', 'check'])('the signal ends the wait for a hanging %s', async (hook) => {
+  const stop = new AbortController()
+  const hang = () => new Promise(() => setImmediate(() => stop.abort()))
+  const { check, ...hooks } = { check: nothing, [hook]: hang }
+  const workload = { ...hooks, operations: { nothing }, checks: { a: check, b: nothing } }
+  const report = await runLoad({ workload, requests: 1, signal: stop.signal })
+  expect(report).toMatchObject({ verdict: 'not-verified', invariants: Array(2).fill({ isUndecided: true }) })
+  expect(render([report]).join('\n')).toContain('before the check "a" had a result')
+  expect(render([report])).not.toContain('the check "a" holds')
+})
+
+test('a run that is stopped during its operations still runs its checks', async () => {
+  const stop = new AbortController()
+  const fails = () => new Promise((resolve) => setImmediate(resolve, false))
+  const workload = { operations: { stop: () => stop.abort() }, checks: { fails } }
+  expect((await runLoad({ workload, requests: 10, signal: stop.signal })).verdict).toBe('failed')
+})
+
+test.each(['--threads', '--processes'])('with --json and %s, a workload logs to standard error', (flag) => {
+  const file = join(temporary(), 'logs.mjs')
+  const source = `console.log('loaded')
+    export const workload = { open: () => console.log('opened'), operations: { idle() {} } }`
+  writeFileSync(file, source)
+  const { stdout, stderr } = ringspun('load', '--workload', file, flag, '1', '--requests', '1', '--json')
+  expect(JSON.parse(stdout).reports).toHaveLength(1)
+  expect(stderr).toMatch(/loaded.*opened/s)
+})
+
+test('a search that found no rate does not say that its service level is met', async () => {
+  const report = await runLoad({ workload: { operations: { nothing } }, requests: 100, sla: ['p50=1000s'] })
+  const textWith = (rate) => render([{ ...report, search: { rate, trials: [] } }]).join('\n')
+  expect(textWith(100)).toContain('is met')
+  expect(textWith(undefined)).not.toContain('is met')
+})
+
 test('one failed assertion in an operation fails the run', async () => {
   let calls = 0
   const workload = { operations: { audit: () => assert.ok(++calls !== 5, 'the books differ') } }
@@ -119,7 +157,7 @@ test('the seed determines the random numbers of each call, in whatever order the
 test.each([
   [{ operations: {} }, 'at least one operation'],
   [{ operations: [nothing] }, 'operations must be an object'],
-  [{ operations: { a: { weight: -1, run: nothing } } }, 'weight must be a number from 0'],
+  [{ operations: { a: { weight: -1, run: nothing } } }, 'the weight of the operation "a" must be a number'],
   [{ operations: { a: { weight: 1 } } }, 'the operation "a" must be a function'],
   [{ operations: { a: { wieght: 1, run: nothing } } }, 'did you mean weight?'],
   [{ operations: { 'a b': nothing } }, 'needs a name of up to 64 letters'],
