@@ -92,6 +92,9 @@ test('no node counts as slow at the moment when a request wakes an idle cluster'
   status.isIdle = true
   await until('node 1 beats seldom', () => now() - status.lastBeat(1) > 400)
   const read = cluster.bucket('b').scan({ limit: 1 })
+  // The scan starts with a count, which wakes the cluster in the gateway's turn. That is usually a microtask.
+  await null
+  if (status.isIdle) await new Promise(setImmediate)
   expect(status.isIdle).toBe(false)
   expect(cluster.status().nodes.map(({ state }) => state)).toEqual(['up', 'up', 'up'])
   await read
