@@ -69,6 +69,8 @@ const pinned = [
   7_600_251,
   // A process paused while its tier was storing a loaded value, and then removed that value.
   967_263_137,
+  // A set waited for another process's tier write, and the time of a paused holder counted as the tier's.
+  185_815_095,
   // A watch missed the siblings that a change to last-write-wins had hidden.
   7_601_993,
   // Just after all nodes had paused, a put reported that its key had no value.

@@ -167,7 +167,7 @@ export class WritePlaces {
         continue
       }
       const { leases, breaker } = this.tables
-      const lease = await (awaited ? this.whileBusy(this.take(place)) : this.take(place))
+      const lease = await (awaited ? this.whileAsking(this.take(place)) : this.take(place))
       const ahead = lease?.ahead
       if (ahead === undefined) {
         const isUnknown = !this.isCurrent(tables) || (lease === undefined && breaker.isOpen(holder))
@@ -205,7 +205,7 @@ export class WritePlaces {
         arrivals = undefined
         continue
       }
-      const marked = await (arrivals?.size ? this.whileBusy(this.scan()) : this.scan())
+      const marked = await (arrivals?.size ? this.whileAsking(this.scan()) : this.scan())
       const left = new Set<number>()
       for (let at = 0; at < marked.length; at += 2) {
         const [marks, arrival] = [marked[at] as number, marked[at + 1] as number]
@@ -222,6 +222,12 @@ export class WritePlaces {
   private whileBusy<R>(wait: Promise<R>): Promise<R> {
     this.activity.busy.add(wait)
     return wait.finally(() => this.activity.busy.delete(wait))
+  }
+
+  /** A holder that misses a heartbeat is holding up the change itself, so its deadline runs again. */
+  private async whileAsking<R>(reply: Promise<R>): Promise<R> {
+    await this.whileBusy(withinOn(backgroundClock, reply, { ms: heartbeatMs }))
+    return reply
   }
 
   /** Scans once per event-loop turn. A load that takes its place later knows of the invalidation. */
