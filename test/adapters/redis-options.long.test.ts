@@ -41,7 +41,8 @@ describe.skipIf(!hasRedis).each(Object.entries(clients))('the Redis tier on %s',
     const tier = redisTier<string>(client, { prefix, timeout: 30_000 })
     const changes: unknown[] = []
     const unwatch = tier.watch(
-      (change) => changes.push(change),
+      // If two processes start the log at once, one reports the other's first entry, which names no tag.
+      (change) => change.tags?.length === 0 || changes.push(change),
       () => {},
       process,
     )
