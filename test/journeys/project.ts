@@ -53,7 +53,10 @@ export class Project {
     writeFileSync(
       join(this.dir, name),
       usesEveryCore
-        ? text.replaceAll('Cluster.open({ dir', `Cluster.open({ threads: ${process.env.RINGSPUN_CORES}, dir`)
+        ? text.replace(
+            /(?<=Cluster\.open\(\{ )(?=dir(?!.*threads:))/g,
+            `threads: ${process.env.RINGSPUN_CORES}, `,
+          )
         : text,
     )
   }
