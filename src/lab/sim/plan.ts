@@ -407,11 +407,11 @@ const keysOf: Readonly<Record<Style, number>> = {
   doomed: 0,
 }
 
-/** Every fourth seed has an exact bucket. It guarantees nothing if w replicas are lost at once. */
+/** Three seeds in eight have an exact bucket. It guarantees nothing if w replicas are lost at once. */
 function drawExact({ seed, copies, budget }: Drawn, options: PlanOptions): ExactPlan | undefined {
   const { style, kinds, readsMemory } = options
   const random = seededRandom(seed, 8)
-  const isDrawn = seed % 4 === 1 && style === undefined && kinds === undefined
+  const isDrawn = [1, 4, 5].includes(seed % 8) && style === undefined && kinds === undefined
   if (!isDrawn && style !== 'exact') return undefined
   const wMin = budget === 'wipe' || budget === 'rot' ? Math.min(2, copies) : 1
   const isMajority = random() < 0.6

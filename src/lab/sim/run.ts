@@ -77,7 +77,7 @@ export function worldWithFaults(plan: SimPlan, trace: boolean, timeline?: Timeli
     memoryBytes: plan.memoryBytes,
     network: { delayMsMax: plan.delayMsMax, gathers: plan.gathers },
     hash: plan.hash,
-    // Every fourth seed has an exact bucket, and half of those seeds spread its deciders over the nodes.
+    // With 8 cores, an exact bucket spreads its deciders over the nodes.
     cores: plan.seed % 8 < 4 ? 2 : 8,
     antiEntropyEveryMs: plan.antiEntropyEveryMs,
     reapAfterMs: plan.reapAfterMs,

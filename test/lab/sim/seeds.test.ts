@@ -16,3 +16,8 @@ it.each([9, 10, 11, pinned])(
     expect(faults.size).toBeGreaterThan(0)
   },
 )
+
+it('uses the default kind of bucket in at least a third of its seeds', () => {
+  const plans = Array.from({ length: 24 }, (_, at) => planOf(at + 1))
+  expect(plans.filter(({ exact }) => exact !== undefined).length).toBeGreaterThanOrEqual(8)
+})
