@@ -93,7 +93,7 @@ export type TransactionResult = 'committed' | 'read' | 'replayed'
 export interface Admission {
   /** Called when the transaction has joined the queues of its keys. */
   join(ticket: MutexTicket): void
-  /** Called when it is first in all of them. Returns false if it could no longer finish in time. */
+  /** Called when it is first in all of them. Returns false if it must leave its turn to a later one. */
   beginTurn(): boolean
   /** Resolves when the transaction may go ahead, or returns undefined if it may do so at once. */
   enter(): Promise<void> | undefined

@@ -38,6 +38,15 @@ describe.concurrent.each(Object.entries(kinds))('the queue of a key, for each %s
     ])
   })
 
+  test('serves a burst that fits its timeout, although its first calls are slow', async ({ expect }) => {
+    const name = `burst-${kind}`
+    await add(name, () => sleep(0))
+    // The functions throw, so that no turn includes a write, whose duration depends on the machine.
+    const work = (at: number) => sleep(at < 2 ? 900 : 0).then(() => Promise.reject({ code: 'ran' }))
+    const calls = times(4, (at) => add(name, () => work(at), { timeout: 3_150 }))
+    expect(await Promise.all(calls)).toEqual(times(4, () => 'ran'))
+  })
+
   test('starts hardly any function that has no time to finish', async ({ expect }) => {
     const name = `overloaded-${kind}`
     await add(name, () => sleep(0))

@@ -1,5 +1,5 @@
-// Logs the keys whose calls wait long for each other. A key's queue serves every call that fits its deadline,
-// so an overloaded key would otherwise show only as latency.
+// Logs the keys whose calls wait long for each other. A key's queue refuses no call on arrival, so an
+// overloaded key would otherwise show only as latency.
 //
 // Invariant: a key is logged once, and a bucket's keys cannot flood the log.
 

@@ -47,6 +47,7 @@ export class TransactionAdmission implements Admission {
     this.deadline.line = this.lines = new KeyLines(thread, places)
     if (ready === undefined) return
     this.lines.startWaiting()
+    this.lines.expectTurn(this.deadline)
     this.deadline.startWaiting(this.ticket.message.key, now())
     this.longWaitTimer = setTimeout(() => this.reportLongWait(places), longWaitMs)
   }

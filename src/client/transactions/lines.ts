@@ -7,7 +7,7 @@
 import { getOrInsert } from '../../base/maps.js'
 import type { Millis } from '../../base/units.js'
 import type { MutexPlace } from '../../transactions/keyed-mutex.js'
-import { Line } from '../requests/window/line.js'
+import { Line, type TurnTaker } from '../requests/window/line.js'
 import { tickMs } from '../requests/window/pause-clock.js'
 
 export class TransactionLines {
@@ -51,6 +51,14 @@ export class KeyLines implements Pick<Line, keyof Line> {
 
   advance(at: Millis): void {
     for (const { queue } of this.places) this.thread.byQueue.get(queue)?.advance(at)
+  }
+
+  expectTurn(call: TurnTaker): void {
+    for (const { queue } of this.places) this.thread.byQueue.get(queue)?.expectTurn(call)
+  }
+
+  isTurnWanted(at: Millis): boolean {
+    return this.places.some(({ queue }) => this.thread.byQueue.get(queue)?.isTurnWanted(at))
   }
 
   noteTurn(startedAt: Millis, at: Millis): void {

@@ -76,8 +76,11 @@ describe('a line', () => {
 })
 
 describe("a call's turn", () => {
-  /** Takes turns of these lengths, and returns whether a call with a timeout of a second may then start. */
-  function mayStart(turnsMs: number[], leftMs: number, callsPerTurn = 1): boolean {
+  /**
+   * Takes turns of these lengths, and returns whether a call with a timeout of a second may then start.
+   * `othersMs` are the timeouts of the calls that have just arrived behind it.
+   */
+  function mayStart(turnsMs: number[], leftMs: number, callsPerTurn = 1, othersMs = [1_000]): boolean {
     const { state, deadlines, line, join } = startLine()
     for (const ms of turnsMs) {
       const calls = Array.from({ length: callsPerTurn }, () => join())
@@ -85,12 +88,29 @@ describe("a call's turn", () => {
       state.now += ms
       for (const call of calls) call.end(true)
     }
-    const call = Object.assign(new CallDeadline(deadlines, 1_000, 'fixed'), { line })
-    return call.beginTurn(state.now + 1_000 - leftMs)
+    const arrive = (timeoutMs: number) => {
+      const call = Object.assign(new CallDeadline(deadlines, timeoutMs, 'fixed'), { line })
+      line.expectTurn(call)
+      return call
+    }
+    const [call] = [arrive(1_000), arrive(1_000)]
+    const at = state.now + 1_000 - leftMs
+    for (const timeoutMs of othersMs) {
+      line.expectTurn(Object.assign(new CallDeadline(deadlines, timeoutMs, 'fixed', at), { line }))
+    }
+    return call.beginTurn(at)
   }
 
-  test('starts only if the recent turns would fit in the time that is left', () => {
+  test('goes to a later call unless the recent turns would fit in the time that is left', () => {
     expect([mayStart([200, 200], 350), mayStart([200, 200], 190)]).toEqual([true, false])
+  })
+
+  test('goes to a later call even if the last arrival has a short timeout', () => {
+    expect(mayStart([200, 200], 190, 1, [1_000, 1])).toBe(false)
+  })
+
+  test('starts until just before the deadline if no call behind it has enough time either', () => {
+    expect([mayStart([200, 200], 190, 1, []), mayStart([200, 200], 5, 1, [])]).toEqual([true, false])
   })
 
   test('starts after a single slow turn, even if many calls have shared it', () => {

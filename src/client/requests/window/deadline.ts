@@ -178,11 +178,18 @@ export class CallDeadline implements Deadline, WaitingCall {
     return 2 * pausedMs > at - this.begunAt && !this.backlog?.isOverloaded ? Math.round(pausedMs) : 0
   }
 
-  /** Returns false if the call could no longer finish. Its function would only use up the time of others. */
-  beginTurn(at: Millis): boolean {
+  hasTimeForTurn(at: Millis, margin = turnMargin): boolean {
     const turnMs = this.line?.turnMs ?? 0
-    const neededMs = Math.min(turnMargin * turnMs + Math.min(turnMs, jitterMs), turnShareMax * this.timeoutMs)
-    if (neededMs > 0 && this.endsAt(at) - at < neededMs) return false
+    const neededMs = Math.min(margin * turnMs + Math.min(turnMs, jitterMs), turnShareMax * this.timeoutMs)
+    return neededMs === 0 || this.endsAt(at) - at >= neededMs
+  }
+
+  /**
+   * Returns false if the call must leave its turn to one with more time. The recent turns are only an
+   * estimate, so a call that takes time from no other may try until just before its deadline.
+   */
+  beginTurn(at: Millis): boolean {
+    if (!this.hasTimeForTurn(at, this.line?.isTurnWanted(at) ? turnMargin : 0)) return false
     this.turnStartedAt = at
     return true
   }

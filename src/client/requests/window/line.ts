@@ -4,12 +4,21 @@
 
 import type { Millis } from '../../../base/units.js'
 
+/** An update or a transaction, which needs a turn. */
+export interface TurnTaker {
+  readonly outcome: 'open' | 'succeeded' | 'failed'
+  readonly earliestEnd: Millis
+  hasTimeForTurn(at: Millis): boolean
+}
+
 export class Line {
   /** The shorter of the last two turns, so one slow function or pause costs no other call its turn. */
   turnMs: Millis = 0
   private ownMovedAt: Millis = 0
   private turnEndedAt: Millis = 0
   private lastTurnMs: Millis = 0
+  /** The call with the latest deadline. */
+  private latest: TurnTaker | undefined
 
   get movedAt(): Millis {
     return this.ownMovedAt
@@ -17,6 +26,15 @@ export class Line {
 
   advance(at: Millis): void {
     if (at > this.ownMovedAt) this.ownMovedAt = at
+  }
+
+  expectTurn(call: TurnTaker): void {
+    if (this.latest?.outcome !== 'open' || call.earliestEnd >= this.latest.earliestEnd) this.latest = call
+  }
+
+  /** Whether any call would gain from a turn that another one gives up. */
+  isTurnWanted(at: Millis): boolean {
+    return this.latest?.outcome === 'open' && this.latest.hasTimeForTurn(at)
   }
 
   /** A turn lasts from the start of an update's function, or of a transaction, to the end of its call. */
