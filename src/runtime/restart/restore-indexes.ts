@@ -4,7 +4,8 @@
 // Invariant: indexes are kept only if every write of an object row since they were built has maintained them.
 // Otherwise all of them are deleted before the node writes its meta row, and are rebuilt later. That happens
 // if they have an older format, after the store has lost data, and if a partition is marked
-// unsound, which means that its rows were written outside the journal or could not be read.
+// unsound, which means that its rows were written outside the journal or could not be read. If the format
+// affects only some indexes, the others are kept.
 
 import { onlyMalformed } from '../../base/bytes.js'
 import type { Incarnation, Key } from '../../base/units.js'
@@ -16,6 +17,7 @@ import {
   allListRows,
   decodeHeader,
   isHeaderRow,
+  isOutdated,
   isOwner,
   listIdOfRow,
   listRow,
@@ -50,7 +52,7 @@ type Found = (indexes: readonly Index[] | undefined) => void
 interface StoredLists {
   /** In the order of their numbers. */
   readonly indexes: Index[]
-  /** The numbers of the indexes whose deletion was interrupted. */
+  /** The numbers of the indexes that are outdated, or whose deletion was interrupted. */
   readonly dropped: number[]
   /** The highest number that has any row. */
   readonly lastId: number
@@ -72,7 +74,7 @@ export function restoreIndexes(
     else if (indexes === undefined)
       store.deleteRange(allListRows.from, allListRows.to, (error) => done(error, []))
     else
-      store.commit([ownerWrite((meta as Meta).incarnation, incarnation)], 'os', (error) =>
+      store.commit([ownerWrite((meta as Meta).incarnation, incarnation, indexes)], 'os', (error) =>
         done(error, indexes),
       )
   }
@@ -81,13 +83,13 @@ export function restoreIndexes(
     if (hasLostData || !isMaintained(first, meta)) return found(undefined)
     store.walk(unsoundBounds.after, unsoundBounds.before, 1, (failure, marks) => {
       if (failure !== undefined || marks.length > 0) found(undefined)
-      else restoreMaintained(sources, found)
+      else restoreMaintained(sources, (first as Row).value, found)
     })
   })
 }
 
-function restoreMaintained(sources: IndexSources, done: Found): void {
-  readHeaders(sources, { indexes: [], dropped: [], lastId: 0 }, (lists) => {
+function restoreMaintained(sources: IndexSources, owner: Uint8Array, done: Found): void {
+  readHeaders(sources, owner, { indexes: [], dropped: [], lastId: 0 }, (lists) => {
     const last = lists?.indexes.at(-1)
     if (lists === undefined || last === undefined) return done(undefined)
     resumeDeletions(sources, lists.dropped, last.id, () => restoreChanges(sources, lists.indexes, done))
@@ -104,15 +106,16 @@ function isMaintained(first: Row | undefined, meta: Meta | undefined): boolean {
 }
 
 /** Adds the lists whose numbers are above `lists.lastId`. */
-function readHeaders(sources: IndexSources, lists: StoredLists, done: ListsFound): void {
+function readHeaders(sources: IndexSources, owner: Uint8Array, lists: StoredLists, done: ListsFound): void {
   const { after, before } = listsAfter(lists.lastId)
   sources.store.walk(after, before, 1, (error, [row]) => {
     if (error !== undefined) return done(undefined)
     if (row === undefined) return done(lists)
     const lastId = listIdOfRow(row.row)
     try {
-      if (isHeaderRow(row.row)) {
-        const index = new Index(decodeHeader(row), true, sources.lists)
+      const header = isHeaderRow(row.row) ? decodeHeader(row) : undefined
+      if (header !== undefined && !isOutdated(header, owner)) {
+        const index = new Index(header, true, sources.lists)
         index.isReady = index.built === sources.ring.partitions
         lists.indexes.push(index)
       } else lists.dropped.push(lastId)
@@ -120,7 +123,7 @@ function readHeaders(sources: IndexSources, lists: StoredLists, done: ListsFound
       onlyMalformed(failure)
       return done(undefined)
     }
-    readHeaders(sources, { ...lists, lastId }, done)
+    readHeaders(sources, owner, { ...lists, lastId }, done)
   })
 }
 
