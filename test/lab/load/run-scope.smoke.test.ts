@@ -46,3 +46,26 @@ test("a new bucket gets the run's defaults, unless it names its own", async () =
   view.bucket('b', { w: 2, exact: true })
   expect(view.bucket('b').properties).toMatchObject({ w: 2, exact: true })
 })
+
+const transact = (cluster, bucket) => cluster.update([[bucket, 'a']], () => [1])
+const strong = { exact: true, w: 3 }
+
+test("no bucket of a run raises the quorums of the application's transactions", async () => {
+  const { cluster, view } = await open({ defaults: {} })
+  const refusal = "raise the w of the application's transactions from 2 to 3"
+  const bucket = view.bucket('strong', strong)
+  await bucket.put('a', 0)
+  await expect(transact(view, bucket)).rejects.toThrow(refusal)
+  await transact(view, view.bucket('usual'))
+  await expect(async () => view.setBucket('usual', { w: 3 })).rejects.toThrow(refusal)
+  expect((await view.bucket('strong', strong).get('a')).value).toBe(0)
+  expect(cluster.inspectBucket('@commits').w).toBe(2)
+})
+
+test("a run may use strong quorums in its own directory, or if the application's transactions do", async () => {
+  const own = await open()
+  await transact(own.view, own.view.bucket('strong', strong))
+  const { cluster, view } = await open({ defaults: {} })
+  await transact(cluster, cluster.bucket('strong', strong))
+  expect(await transact(view, view.bucket('strong', strong))).toMatchObject({ written: true })
+})
