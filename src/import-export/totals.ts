@@ -51,15 +51,17 @@ export function cellsOf(fields: Cells, keys: readonly (number | string)[]): Cell
 
 export class Totals {
   private readonly columns = new Map<number | string, Sums>()
-  private records = 0
+  private readonly records = { all: 0, group: 0 }
 
   /** Returns true for a row of totals, and otherwise adds the row to the sums. */
   check(cells: Cells): boolean {
     if (this.sumsUp(cells)) {
       for (const { group } of this.columns.values()) group.fill(0)
+      this.records.group = 0
       return true
     }
-    this.records++
+    this.records.all++
+    this.records.group++
     for (const [column, cell] of cells)
       for (const [at, { value }] of readingsOf(cell).entries()) {
         const sums = this.columns.get(column) ?? { all: [0, 0], group: [0, 0] }
@@ -73,22 +75,30 @@ export class Totals {
   /** Whether the row has a sum after a label, or starts with an empty cell and holds nothing but sums. */
   sumsUp(cells: Cells): boolean {
     const labelAt = cells.findIndex(([, cell]) => isLabel(cell))
-    if (labelAt >= 0) return cells.slice(labelAt + 1).some((each) => this.isSum(each))
-    if (this.records < 2 || !isBlank(cells[0]?.[1])) return false
+    if (labelAt >= 0) {
+      const amounts = cells
+        .slice(labelAt + 1)
+        .filter(([column, cell]) => this.columns.has(column) && readingsOf(cell)[0]?.value)
+      // Neighboring records often share a value, such as a year, so one record's totals must repeat it all.
+      const holdsSums = (range: keyof Sums) =>
+        amounts[this.records[range] > 1 ? 'some' : 'every']((each) => this.isSum(each, range))
+      return amounts.length > 0 && (holdsSums('all') || holdsSums('group'))
+    }
+    if (this.records.all < 2 || !isBlank(cells[0]?.[1])) return false
     const filled = cells.filter(([, cell]) => !isBlank(cell))
-    return filled.length > 0 && filled.every((each) => this.isSum(each))
+    return filled.length > 0 && filled.every((each) => this.isSum(each, 'all') || this.isSum(each, 'group'))
   }
 
   /** The cells may have been rounded after they were added up. */
-  private isSum([column, cell]: Cells[number]): boolean {
-    const sums = this.columns.get(column)
+  private isSum([column, cell]: Cells[number], range: keyof Sums): boolean {
+    const sums = this.columns.get(column)?.[range]
     if (sums === undefined) return false
+    const records = this.records[range]
+    const roundings = records > 1 ? records + 1 : 1
     return readingsOf(cell).some(({ value, unit }, at) => {
       const size = Math.abs(value)
-      const tolerance = Math.max(1e-9 * size, Math.min(1e-3 * size, (unit * (this.records + 1)) / 2))
-      return (
-        size > 0 && [sums.all, sums.group].some((sum) => Math.abs((sum[at] as number) - value) <= tolerance)
-      )
+      const tolerance = Math.max(1e-9 * size, Math.min(1e-3 * size, (unit * roundings) / 2))
+      return size > 0 && Math.abs((sums[at] as number) - value) <= tolerance
     })
   }
 }

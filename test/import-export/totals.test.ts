@@ -17,6 +17,8 @@ test.each([
   ],
   ['with rounded amounts', 'item,price\na,"$1,000.33"\nb,$0.33\nc,($0.33)\nTOTAL,"$1,000.34"\n', [5]],
   ['after each group', 'item,n\na,1\nb,2\nNorth total,3\nc,4\nd,5\nSouth total,9\nTotal,12\n', [4, 7, 8]],
+  ['of one record', 'item,n,price,count\na,1,5,\nTotal,1,5.00,1\n', [3]],
+  ['after a group of one', 'item,n,m\na,1,7\nb,2,7\nA total,3,7\nc,4,6\nC total,4,6\nTotal,7,9\n', [4, 6, 7]],
   ['without a label', 'item,n,price\na,1,5\nb,2,6\n,3,11\n', [4]],
   ['above the records', 'item,n\nTotal,30\na,10\nb,20\n', [2]],
   ['in JSON', '{"item":"a","n":1.5}\n{"item":"b","n":2}\n{"item":"Total","n":3.5}\n', [3]],
@@ -34,6 +36,8 @@ test.each([
   ['a company called Total', 'id,name,staff\n1,Shell,90\n2,BP,70\n3,Total,100\n'],
   ['such a company in the first row', 'id,name,staff\n1,Total,100\n2,BP,70\n3,Shell,90\n'],
   ['a sum without a label', 'name,n\na,1\nb,2\nc,3\n'],
+  ['a label beside a repeated year', 'name,year,n\nAll ages,2020,5\nAll men,2020,2\nAll women,2020,3\n'],
+  ['a label beside the next year', 'name,year\nAll floods,1900\nAll floods,1901\nAll floods,1902\n'],
   ['a label among zeros', 'name,n\na,0\nb,0\nall,0\n'],
 ])('%s is a record', async (_, text) => {
   const found = await read(text, numbered)
