@@ -126,7 +126,7 @@ function checkSiblings(versions: readonly ImportVersion[], rules: BucketRules): 
   }
   if (rules.isExactByDefault && versions.length > 1)
     refuse(
-      "the key has siblings, but a new bucket is exact: to keep them, pass --conflicts siblings or create the bucket with conflicts: 'siblings'; to keep the newest, pass --exact",
+      "the key has siblings, but a new bucket is exact: to keep them, create the bucket with conflicts: 'siblings' or RS.BUCKET, or pass --conflicts siblings if the directory is closed; to keep the newest, pass --exact",
     )
   if (conflicts === 'last-write-wins') return
   if (versions.length > limits.siblingsMax)
