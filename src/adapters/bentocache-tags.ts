@@ -29,6 +29,8 @@ interface Tail {
 export class TagRecords {
   /** Whether an entry has shown that BentoCache can read a record in JSON. */
   private usesJson = false
+  /** The first unfinished set that may add each record. A read that added it first would cover that value. */
+  private readonly adding = new Map<string, Promise<void>>()
 
   constructor(private readonly store: Store<string>) {}
 
@@ -36,6 +38,7 @@ export class TagRecords {
     const found = await this.store.get(prefix + key)
     this.usesJson ||= isJson(found)
     if (found !== undefined || !this.usesJson || !isRecord(key)) return found
+    await this.adding.get(prefix + key)
     // BentoCache stamps its entries with this clock.
     return (await this.store.mayEvict()) ? this.addRecord(prefix + key, Date.now()) : undefined
   }
@@ -46,7 +49,13 @@ export class TagRecords {
     const stored = this.store.set(prefix + key, entry, ttl)
     const tail = tailOf(entry)
     if (tail === undefined) return stored
-    return Promise.all([stored, this.addMissingRecords(prefix, tail)]).then(([isStored]) => isStored)
+    const keys = tail.tags.map((tag) => prefix + recordPrefix + tag)
+    const own = keys.filter((each) => !this.adding.has(each))
+    const added = this.addMissingRecords(keys, tail.createdAt).finally(() => {
+      for (const each of own) this.adding.delete(each)
+    })
+    for (const each of own) this.adding.set(each, added)
+    return Promise.all([stored, added]).then(([isStored]) => isStored)
   }
 
   private async setRecord(key: string, record: string, ttl: Millis | undefined): Promise<boolean> {
@@ -65,9 +74,8 @@ export class TagRecords {
   }
 
   /** Without these records, the first read of the new value would invalidate it. */
-  private async addMissingRecords(prefix: string, { tags, createdAt }: Tail): Promise<void> {
+  private async addMissingRecords(keys: readonly string[], createdAt: Millis): Promise<void> {
     if (!(await this.store.mayEvict())) return
-    const keys = tags.map((tag) => prefix + recordPrefix + tag)
     const found = await this.store.getMany(keys).catch(() => [])
     await Promise.all(keys.map((key, at) => found[at] ?? this.addRecord(key, createdAt - 1)))
   }

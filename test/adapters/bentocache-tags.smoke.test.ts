@@ -59,6 +59,23 @@ describe.each(Object.entries(sources))('on a %s', (_kind, newSource) => {
     expect(await reader.get({ key: 'lamp' })).toBeUndefined()
   })
 
+  test('a read beside the first set with a tag finds the value, and a later deletion removes it', async () => {
+    for (const store of [bentostore(), bentostore().useL1Layer(memoryDriver())]) {
+      const bento = bentoOn(newSource(), {}, store)
+      const get = () => bento.get({ key: 'lamp' })
+      const [, during] = await Promise.all([
+        bento.set({ key: 'lamp', value: 'new', tags: ['prices'] }),
+        get(),
+      ])
+      expect([during, await get()]).toEqual(['new', 'new'])
+      await Promise.all([
+        bento.set({ key: 'desk', value: 'old', tags: ['offers'] }),
+        bento.deleteByTag({ tags: ['offers'] }),
+      ])
+      expect(await bento.get({ key: 'desk' })).toBeUndefined()
+    }
+  })
+
   test('with a custom serializer, tagged values are cached, but a deletion is refused', async () => {
     const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     onTestFinished(() => warning.mockRestore())
