@@ -59,11 +59,14 @@ export function mayHideState(prototype: object): boolean {
 /** Private methods, accessors and static fields hold no state of an instance. */
 function usesPrivateField(source: string): boolean {
   const stateless = new Set(Array.from(source.matchAll(statelessMembers), ([, one, other]) => one ?? other))
+  // A string such as 'Query#tenant()' looks like a method, but the field's own declaration does not.
+  for (const [, name] of source.matchAll(fieldDeclarations)) stateless.delete(name)
   return Array.from(source.matchAll(privateAccesses)).some(([, name]) => !stateless.has(name))
 }
 
 const privateAccesses = /\.#([\p{ID_Start}_$\\][\p{ID_Continue}$\\]*)/gu
 const statelessMembers = /\bstatic\s*#([\p{ID_Continue}$\\]+)|(?<!\.)#([\p{ID_Continue}$\\]+)\s*\(/gu
+const fieldDeclarations = /#(?<!\.#|\bstatic\s*#)([\p{ID_Continue}$\\]+)(?![\p{ID_Continue}$\\]|\s*\()/gu
 const commentLines = /^[ \t]*(\/\/.*|\/\*[\s\S]*?\*\/)/gm
 /** TypeScript and esbuild guard private methods with a WeakSet of the instances. */
 const compiledPrivateMethods = /[\w$]+\(this, _[\w$]*instances\b/g

@@ -27,6 +27,7 @@ const instanceOf = (members: string, base = 'Object'): unknown =>
 test.each([
   ['#cents = 1; get cents() { return this.#cents }'],
   ['unit = "EUR"; #cents = 1; #format() { return this.#cents }'],
+  ['unit = "EUR"; #cents = 1; cents() { return this.#cents ?? fail("Money#cents() has no value") }'],
   ['unit = "EUR"', 'class { #cents = 1; get cents() { return this.#cents } }'],
   ['unit = "EUR"; get cents() { return state.get(this) }'],
   ['unit = "EUR"; get cents() { return __classPrivateFieldGet(this, _Money_cents, "f") }'],
@@ -50,6 +51,7 @@ test.each([
 test.each([
   'save() { return repository.save(this) }',
   '#check() {} save() { this.#check() }',
+  'static async #check() {} #checkAll () {} save() { Money.#check(); this.#checkAll() }',
   'get #sign() { return 1 } format() { return this.#sign }',
   'static #count = 0; count() { return Money.#count }',
   'save() { __classPrivateFieldGet(this, _Money_instances, "m", _Money_check).call(this) }',
