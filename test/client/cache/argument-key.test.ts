@@ -142,7 +142,9 @@ test.each([
 test('arrays, dates and bytes differ from their subclasses', () => {
   class Path extends Array {}
   class Day extends Date {}
+  class Address extends Uint8Array {}
   const zoned = (zone: string) => Object.assign(new Day(0), { zone })
+  const addressOn = (network: string) => Object.assign(Address.of(1), { network })
   const all = () => [
     [],
     new Path(),
@@ -152,6 +154,8 @@ test('arrays, dates and bytes differ from their subclasses', () => {
     zoned('b'),
     Buffer.of(1),
     Uint8Array.of(1),
+    addressOn('a'),
+    addressOn('b'),
   ]
   const keys = () => all().map((each) => keyOf(each))
   expect([...new Set(keys())]).toEqual(keys())
