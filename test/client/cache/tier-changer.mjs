@@ -7,8 +7,9 @@ const cluster = await Cluster.open({ ...workerData, log: () => {} })
 const report = async () => parentPort.postMessage('tier')
 const tier = { get: async () => undefined, set: report, delete: report, invalidate: report }
 const cache = cluster.cache('rights', { tier })
+const reload = (key) => cache.getOrSet(key, () => 'reloaded', { mode: 'load' })
 parentPort.on('message', ([method, ...args]) =>
-  cache[method](...args).then(
+  (method === 'reload' ? reload(...args) : cache[method](...args)).then(
     () => parentPort.postMessage('ok'),
     ({ code }) => parentPort.postMessage(code),
   ),

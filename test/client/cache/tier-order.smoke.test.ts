@@ -155,6 +155,33 @@ describe.concurrent('a write-through tier', () => {
     expect(await cache.getOrSet('a', () => 2)).toBe(2)
   })
 
+  test('receives the value of a forced load after a slow write of its key', async () => {
+    const { cache, hold, calls, stored } = open()
+    const release = hold('set 1')
+    await cache.getOrSet('a', () => 1)
+    const forced = cache.getOrSet('a', () => 2, { mode: 'load' })
+    expect([
+      await cache.getOrSet('a', () => 3),
+      await cache.getOrSet('b', () => 4, { mode: 'load' }),
+    ]).toEqual([1, 4])
+    release()
+    expect(await forced).toBe(2)
+    await expect.poll(stored).toEqual({ a: 2, b: 4 })
+    expect(calls).toEqual(['set 1', 'set 4', 'set 2'])
+  })
+
+  test('that hangs fails no forced load, and an aborted one leaves its key free', async () => {
+    const { cache, hold, stored } = open()
+    const release = hold('set 1')
+    await cache.getOrSet('a', () => 1)
+    const aborted = cache.getOrSet('a', () => 2, { mode: 'load', signal: AbortSignal.timeout(50) })
+    await expect(aborted).rejects.toMatchObject({ code: 'aborted' })
+    expect(await cache.getOrSet('a', () => 3, { mode: 'load' })).toBe(3)
+    release()
+    await cache.set('a', 4)
+    expect(stored()).toEqual({ a: 4 })
+  }, 60_000)
+
   test('receives values as they were at the call', async () => {
     const seen = []
     const { cache } = open({ set: (_key, value) => sleep(20).then(() => void seen.push({ ...value })) })
@@ -262,6 +289,15 @@ describe.concurrent('a write-behind tier', () => {
     await sent('set 2')
     expect([calls, stored()]).toEqual([['set 1', 'set 2'], { a: 2 }])
   }, 60_000)
+
+  test('ends with the value of a forced load, not with the buffered one that it replaces', async () => {
+    const { cache, calls, stored } = open({ writes: { behind: 3_600_000 } })
+    await Promise.all([cache.set('a', 1), cache.set('b', 3)])
+    await sleep(2)
+    await cache.getOrSet('a', () => 2, { mode: 'load' })
+    await expect.poll(stored).toEqual({ a: 2 })
+    expect(calls).toEqual(['set 1', 'set 2'])
+  })
 
   test('receives a loaded value at once, because other threads cannot cancel a buffered one', async () => {
     const { cache, stored } = open({ writes: { behind: 3_600_000 } })

@@ -61,6 +61,18 @@ describe.each([undefined, 'socket'] as const)('with shared.memory %s, another th
     }
   }, 120_000)
 
+  test('writes the value of a forced load to the tier after an earlier load has written its own', async () => {
+    const { cache, events, callThere, inTier, result } = await open(memory)
+    await cache.getOrSet('ann', () => 1)
+    const end = await inTier()
+    callThere('reload', 'ann')
+    await sleep(600)
+    expect(events).toEqual([])
+    end()
+    await vi.waitUntil(() => events.length === 2, patiently)
+    expect((await result()).sort()).toEqual(['ok', 'tier'])
+  }, 120_000)
+
   test("fails the key's changes while a write hangs, also under the next holder, and no others", async () => {
     const { dir, cluster, cache, callThere, inTier, result } = await open(memory)
     await cache.getOrSet('ann', () => 1, tagged)

@@ -1,9 +1,10 @@
 // Writes a loaded value to the tier, in the background. The write takes its turn like a change, but is left
-// out if the key is busy, because no load waits for a write.
+// out if the key is busy. A forced load must replace the tier's value, so it first waits for a busy key.
 //
 // Invariant: a value that was invalidated during its write, or whose write another thread may have passed, is
 // removed again before the key's next call.
 
+import { onAbort } from '../../../base/abort.js'
 import { tierFailed } from '../../cluster/diagnostics.js'
 import type { TierWrite, TierWriter } from '../tier/tier-writer.js'
 
@@ -14,6 +15,33 @@ interface Load {
   isVoid(): boolean
   /** Voids this host's copies of the key. */
   fence(): Promise<void>
+}
+
+/**
+ * Waits for the key's earlier writes on this host, unless the tier stays silent. The caller holds the key's
+ * lease, so only a change can make the key busy again, and that revokes the load.
+ */
+export async function waitForTierWrites<T>(
+  writer: TierWriter<T>,
+  key: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const { order, places, tier } = writer
+  if (tier.set === undefined) return
+  const call = order.enter('delete')
+  const place = places.create(key, undefined)
+  const end = () => {
+    places.leave(place)
+    order.end(call)
+  }
+  const unsubscribe = onAbort(signal, end)
+  const free = writer
+    .flushKey(key)
+    .then(() => order.turnOf(call, key))
+    .then(() => places.waitForKey(place, call, undefined))
+  await order.waits.inTime(call, free).catch(() => {})
+  unsubscribe()
+  end()
 }
 
 /**

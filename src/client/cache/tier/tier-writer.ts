@@ -74,7 +74,7 @@ export class TierWriter<T> {
     this.behind.set(key, buffered)
     for (const tag of [undefined, ...write.tags]) getOrInsert(this.tagged, tag, () => new Set()).add(key)
     call.state = 'buffered'
-    if (buffered.isVoid) void this.flushKey(key, buffered)
+    if (buffered.isVoid) void this.flushKey(key)
     else this.timer ??= setTimeout(() => void this.flushBuffer(), writes.behind)
   }
 
@@ -120,7 +120,7 @@ export class TierWriter<T> {
         buffered.isVoid = true
         // The key's previous value may lack the tags, so this one must replace it first.
         if (tag === undefined) discarded.push(this.discard(key))
-        else void this.flushKey(key, buffered)
+        else void this.flushKey(key)
       }
       this.tagged.delete(tag)
     }
@@ -166,10 +166,12 @@ export class TierWriter<T> {
   private flushBuffer(): Promise<void>[] {
     clearTimeout(this.timer)
     this.timer = undefined
-    return Array.from(this.behind, ([key, buffered]) => this.flushKey(key, buffered))
+    return Array.from(this.behind.keys(), (key) => this.flushKey(key))
   }
 
-  private flushKey(key: string, buffered: Buffered<T>): Promise<void> {
+  flushKey(key: string): Promise<void> {
+    const buffered = this.behind.get(key)
+    if (buffered === undefined) return Promise.resolve()
     const { call, write } = buffered
     const request = async (signal: AbortSignal) => {
       try {
