@@ -70,11 +70,13 @@ function isSuperseded({ last }: KeyRecord, change: Identified): boolean {
 
 /**
  * True for a late attempt at a write that has been overtaken, although its timestamp is fresh. A replica that
- * has stored one of the current versions can only be reporting a successor.
+ * has stored one of the current versions can only be reporting a successor. A hint for it proves no such
+ * thing, because the hint has not been merged with that version.
  */
-function isLateAttempt({ overtaken, versions }: KeyRecord, { high, low, replica }: ReportedChange): boolean {
+function isLateAttempt({ overtaken, versions }: KeyRecord, report: ReportedChange): boolean {
+  const { high, low, replica, effect } = report
   const isRepeated = overtaken.some((half, at) => at % 2 === 0 && half === low && overtaken[at + 1] === high)
-  return isRepeated && !versions.some(({ storedBy }) => storedBy.includes(replica))
+  return isRepeated && (effect === 'unknown' || !versions.some(({ storedBy }) => storedBy.includes(replica)))
 }
 
 /** Whether a change still needs its final event, which a version that replaces it must then provide. */

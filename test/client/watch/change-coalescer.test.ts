@@ -172,6 +172,8 @@ test.each(['delete', 'expire'] as const)(
     for (const replica of [2, 3]) changes.add(told(1, replica, { kind: 'delete' }), 2, 0)
     for (const replica of [2, 3]) changes.add(told(2, replica), 2, 0)
     changes.add(told(9, 1, { kind, high: 1 }), 2, 0)
+    // The attempt also leaves a hint for a replica that has the current version.
+    changes.add(told(9, 2, { kind, high: 1, effect: 'unknown' }), 2, 0)
     changes.sweep(1_000)
     expect(kinds()).toEqual(['delete', 'put'])
   },

@@ -75,6 +75,8 @@ const pinned = [
   7_601_993,
   // Just after all nodes had paused, a put reported that its key had no value.
   7_602_944,
+  // The hint that a late attempt at a delete left gave a key with a value a last event of delete.
+  9_100_096,
 ]
 
 describe.runIf(process.platform === 'linux')('the simulation of processes', () => {
