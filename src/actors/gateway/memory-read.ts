@@ -7,32 +7,59 @@
 // may have lost it.
 
 import { onlyMalformed } from '../../base/bytes.js'
-import type { NodeId } from '../../base/units.js'
+import type { Key, NodeId } from '../../base/units.js'
 import type { Get } from '../../core/protocol/read.js'
 import type { PriorRead, Put } from '../../core/protocol/write.js'
+import type { Ring } from '../../core/ring/ring.js'
 import { latestTimestamp } from '../../core/versions/encoded-object.js'
 import { merge } from '../../core/versions/merge.js'
 import type { Conflicts, StoredObject } from '../../core/versions/object.js'
 import { decodeObject, encodeObject } from '../../core/versions/object-codec.js'
 import type { GatewayTurn } from '../actor.js'
-import { isFinalIn, type SettledTerm } from '../deciders.js'
+import { type Deciders, isFinalIn, type SettledTerm } from '../deciders.js'
 
 export type ReplicaRead = Omit<PriorRead, 'term'>
 
 /** Returns what messaging all primaries could find right now, or undefined if the read must use messages. */
 export function readMemory(
+  ring: Ring,
   message: Get | Put,
   primaries: readonly NodeId[],
   turn: GatewayTurn,
 ): ReplicaRead | undefined {
   const { key, hash, conflicts, n, w = n } = message
+  const isAlone =
+    !mayHaveSurplus(turn.deciders, ring, key, n) ||
+    hasNoSurplus(turn.primaryCopies(key, hash, ring.nodes.length), n)
   const copies = turn.rarely('read-by-messages') ? undefined : turn.primaryCopies(key, hash, n)
   const latest = copies && latestAmong(copies, hash, conflicts)
   if (latest === undefined) return undefined
   const { object, holders } = latest
+  const isAgreed = holders >= w && (object !== undefined || isAlone)
   const isSyncedOnAll =
-    object !== undefined && holders === n && turn.deciders.areSynced(primaries, latestTimestamp(object))
-  return { object, travelEnd: turn.transitDeadline, isAgreed: holders >= w, isSyncedOnAll }
+    isAlone &&
+    object !== undefined &&
+    holders === n &&
+    turn.deciders.areSynced(primaries, latestTimestamp(object))
+  return { object, travelEnd: turn.transitDeadline, isAgreed, isSyncedOnAll }
+}
+
+/**
+ * Whether the bucket may have had a greater n. A former replica can then hold an unfinished write that no
+ * primary has, and will hand it back, so the agreement of all primaries does not make a version final.
+ */
+export function mayHaveSurplus(
+  { changed }: Pick<Deciders, 'changed'>,
+  ring: Ring,
+  key: Key,
+  n: number,
+): boolean {
+  return n < ring.nodes.length && changed.of(key)?.w !== undefined
+}
+
+/** `copies` are those of all nodes. Read them before the primaries, to which a surplus copy moves. */
+export function hasNoSurplus(copies: readonly (Uint8Array | undefined)[] | undefined, n: number): boolean {
+  return copies?.every((copy, place) => place < n || copy === undefined) === true
 }
 
 /** Merges the primaries' copies, and counts those that equal the result. Undefined if one is corrupt. */

@@ -6,16 +6,21 @@ import { describe, expect, it } from 'vitest'
 import { deciderWord, nodeIn, stripeOf, timestampIn } from '../../../dist/actors/deciders.js'
 import { limits } from '../../../dist/base/limits.js'
 import type { NodeId } from '../../../dist/base/units.js'
+import { KeyWords } from '../../../dist/core/ring/key-words.js'
 import { hashOf } from '../../../dist/core/ring/ring.js'
-import { internalKey, textsOf } from '../../../dist/lab/sim/client.js'
+import type { StoredObject } from '../../../dist/core/versions/object.js'
+import { encodeObject } from '../../../dist/core/versions/object-codec.js'
+import { internalKey, simBucket, textsOf } from '../../../dist/lab/sim/client.js'
 import type { World } from '../../../dist/lab/sim/world.js'
 import type { WorldOptions } from '../../../dist/lab/sim/world-options.js'
 import {
   answerOf,
+  askVnode,
   copyAt,
   drainHints,
   mustPut,
   partitionOfKey,
+  preference,
   put,
   sendAway,
   separate,
@@ -223,6 +228,56 @@ describe('an exact get', () => {
     expect(textsOf(copyAt(world, 1, 'k'))).toEqual(['unfinished'])
     const reading = world.client.get('k', { ...read, timeoutMs: 50 })
     expect(answerOf(world, reading).type).toBe('get-failed')
+  })
+})
+
+describe('an exact get after n was lowered', () => {
+  const single = { n: 1, r: 1, w: 1 } as const
+  const writeOne = { ...exact, ...single, dw: 1, pw: 1 }
+  const readOne = { ...read, ...single }
+
+  /** Returns the nodes of 'k'. `storeAt` gives a node a later write of an earlier term. */
+  function lowered(value: string | undefined, byMessages = false) {
+    const world = start({ rarely: (branch) => byMessages && branch === 'read-by-messages' })
+    world.deciders.changed.set(simBucket, { ...single, isJoint: false })
+    const [primary, former] = preference(world, 'k') as [NodeId, NodeId]
+    if (value !== undefined) mustPut(world, 'k', value, writeOne)
+    mustPut(world, neighbor(world), 'unfinished', writeOne)
+    const key = internalKey('k')
+    const hash = hashOf(world.ring, key)
+    const object = encodeObject(copyAt(world, primary, neighbor(world)) as StoredObject, hash)
+    appoint(world, primary)
+    mustPut(world, neighbor(world), 'starts the term', writeOne)
+    world.pass(limits.transitMsMax + 1)
+    const storeAt = (node: NodeId) =>
+      askVnode(world, node, 'k', { type: 'replicate', key, hash, object, level: 'disk' })
+    const sought = new KeyWords()
+    sought.pack(key)
+    sought.hash = hash
+    const isReadAtOnce = () => world.shared.readExact(sought, single) !== undefined
+    return { world, primary, former, storeAt, isReadAtOnce }
+  }
+
+  it.each([
+    ['first', false],
+    [undefined, false],
+    ['first', true],
+    [undefined, true],
+  ])('of %s rules out a write that only a former replica holds (by messages: %s)', (value, byMessages) => {
+    const { world, primary, former, storeAt, isReadAtOnce } = lowered(value, byMessages)
+    storeAt(former)
+    const wasReadAtOnce = isReadAtOnce()
+    const found = values(world, 'k', readOne)
+    expect(found).toEqual(value === undefined ? [] : [value])
+    storeAt(primary)
+    expect(values(world, 'k', readOne)).toEqual(found)
+    expect(wasReadAtOnce).toBe(false)
+  })
+
+  it.each(['first', undefined])('of %s needs no message if no former replica holds the key', (value) => {
+    const { world, isReadAtOnce } = lowered(value)
+    expect(isReadAtOnce()).toBe(true)
+    expect(requestsDuring(world, () => values(world, 'k', readOne))).toEqual([])
   })
 })
 
