@@ -130,6 +130,14 @@ test("an exact bucket's budget limits its writes, and no other bucket takes that
   expect(await present(limited, keys)).toBe(keys.length)
 })
 
+test('an exact bucket whose quorums have changed still refuses writes', async () => {
+  const cluster = await open()
+  const bucket = cluster.bucket<Buffer>('orders')
+  await bucket.put('first', page)
+  await cluster.setBucket('orders', { w: 3 })
+  expect((await fill(bucket)).length * page.length).toBeLessThan(0.8 * memory)
+})
+
 test('restarted nodes know how full they are', async () => {
   const cluster = await open()
   const bucket = cluster.bucket<Buffer>('orders', modes.exact)

@@ -54,7 +54,7 @@ function additionsOf(
   const bucket = bucketOf(key)
   if (isTransactionBucket(bucket)) return bucket === recordsBucket ? additionsOfRecord(message, room) : []
   // In the buckets of locks and queues, only a new job is written with this condition.
-  if (message.exact && message.condition !== 'absent' && turn.deciders.quorumsOf(key) !== undefined) return []
+  if (message.exact && message.condition !== 'absent' && turn.deciders.isManaged(key)) return []
   if (change === 'operation' && isRemoval(decodeOperation(message.value))) return []
   const [before, after] = [valueBytes(local, turn), valueBytes(object, turn)]
   if (after === undefined) return []

@@ -70,6 +70,10 @@ export class DeciderTable implements Deciders {
     this.quorums = new NameTable(memory, limits.managedBucketsMax)
   }
 
+  isManaged(key: Key): boolean {
+    return this.quorums.numberOf(bucketOf(key)) !== 0
+  }
+
   quorumsOf(key: Key): BucketQuorums | undefined {
     if (key !== this.lastKey) {
       this.lastKey = key
