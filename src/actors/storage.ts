@@ -87,8 +87,11 @@ export interface Room {
 export interface Shortage {
   /** The name of the bucket that has no room. */
   readonly lacksRoom: string
-  /** The limit: the bucket's budget, the memory that buckets share, or that for objects not yet purged. */
-  readonly cause: 'budget' | 'shared' | 'dead'
+  /**
+   * The limit: the bucket's budget, the memory that buckets share, the memory for objects that are not yet
+   * purged, or the memory and heap of the process.
+   */
+  readonly cause: 'budget' | 'shared' | 'dead' | 'process'
   readonly bytesPerNode: number
 }
 

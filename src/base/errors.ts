@@ -80,7 +80,7 @@ export const errorTable = {
     'send fewer requests at a time, as putMany and getMany do, or raise the `timeout` so that they can wait longer; retry only after a pause',
   ),
   'memory-full': refused(
-    "delete keys or give them a `ttl`, set `dir` to keep the data on disk, or raise the `memory` of the cluster or the bucket; data that may be evicted belongs in a cache, or in a bucket with `conflicts` and `durability: 'memory'`",
+    "delete keys or give them a `ttl`, set `dir` to keep the data on disk, or raise the `memory` of the cluster or the bucket; lower `reapAfterMs` if values expire faster than they are purged; data that may be evicted belongs in a cache, or in a bucket with `conflicts` and `durability: 'memory'`",
   ),
   'index-too-large': refused(
     "index fewer fields, shorter fields or fewer keys: each node's indexes have a memory limit, and the node retries after a minute",

@@ -2,6 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { limits } from '../../dist/base/limits.js'
+import { storeBytesFor } from '../../dist/base/system/machine-memory.js'
 import type { Key } from '../../dist/base/units.js'
 import { withMode } from '../../dist/core/versions/mode.js'
 import { encodeFresh } from '../../dist/core/versions/object-codec.js'
@@ -20,9 +21,10 @@ function objectOf(expires = 0, isVolatile = false): Uint8Array {
   )
 }
 
-function setUp() {
+function setUp({ storeBytes = 1_024 * MiB, heapBytes = 1_024 * MiB } = {}) {
+  const sizes = { bufferBytes: 6 * MiB, storeBytes, heapBytes }
   const state = { wall: start, isNearlyFull: false }
-  const usage = new StoreUsage({ budgetOf: () => 0, reservedBytes: 0, storedBytesMax: 4.5 * MiB }, 6 * MiB, {
+  const usage = new StoreUsage({ budgetOf: () => 0, reservedBytes: 0, storedBytesMax: 4.5 * MiB }, sizes, {
     wall: () => state.wall,
     generations: { changes: 0, isCleared: () => false },
     publish: (isNearlyFull) => Object.assign(state, { isNearlyFull }),
@@ -71,4 +73,29 @@ test('dead objects hurry the reaper, and stop writes while they exceed their own
   expect(cause()).toBe('dead')
   purge(expired, most)
   expect([cause(), usage.needsReaping]).toEqual([undefined, false])
+})
+
+test.each([
+  ['memory', { storeBytes: 22 * MiB }],
+  ['heap', { heapBytes: 4_000 }],
+])(
+  'dead objects stop writes before they exhaust the %s of the process, until they are purged',
+  (_, sizes) => {
+    const { add, purge, cause, usage, state } = setUp(sizes)
+    const expired = objectOf(start - 1_000)
+    add(expired, 7)
+    expect([cause(), usage.needsReaping, state.isNearlyFull]).toEqual([undefined, true, true])
+    add(expired, 3)
+    expect(cause()).toBe('process')
+    purge(expired, 10)
+    expect([cause(), usage.needsReaping, state.isNearlyFull]).toEqual([undefined, false, false])
+  },
+)
+
+test('the stores get what the buffers and the application leave of the memory', () => {
+  const storeMiB = (buffer: number, all: number) =>
+    Math.floor(storeBytesFor(3, buffer * MiB, all * MiB) / MiB)
+  expect([storeMiB(32, 512), storeMiB(145, 1_024), storeMiB(256, 2_048)]).toEqual([72, 96, 258])
+  // A buffer that the process could never fill does not take all of the store's memory.
+  expect(storeMiB(4_000, 2_048)).toBe(172)
 })

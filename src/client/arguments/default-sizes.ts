@@ -4,15 +4,13 @@
 
 import { availableParallelism } from 'node:os'
 import { limits } from '../../base/limits.js'
-import { availableBytes } from '../../base/system/machine-memory.js'
+import { applicationShare, availableBytes } from '../../base/system/machine-memory.js'
 
 const MiB = 1024 * 1024
 /** Enough for three replicas, as in the paper. */
 export const nodesMin = 3
 /** The memory a node needs under load besides its objects: its heap, its mailboxes and RocksDB's buffers. */
 export const nodeOverheadBytes = 128 * MiB
-/** The cluster leaves at least this share of the memory to the application. */
-const applicationShare = 0.2
 const memoryMax = 256 * MiB
 /** Enough for objects of 4 MiB, such as a 1 MiB value with a few siblings. */
 const memoryMin = 32 * MiB

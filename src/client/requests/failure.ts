@@ -145,6 +145,8 @@ const shortages: Readonly<Record<string, (bucket: unknown) => string>> = {
   budget: (bucket) => `bucket ${String(bucket)} has used up its \`memory\` budget, and does not evict`,
   shared: (bucket) => `the cluster's memory is full, and bucket ${String(bucket)} does not evict`,
   dead: () => "the cluster's memory is full of deleted and expired values that have not been purged yet",
+  process: (bucket) =>
+    `the process has too little memory or heap for more keys, and bucket ${String(bucket)} does not evict`,
 }
 
 function reasonOf(code: ErrorCode, details: ErrorDetails): string {

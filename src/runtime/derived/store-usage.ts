@@ -3,7 +3,8 @@
 //
 // A bucket with a `memory` budget may fill that budget, and the other buckets share a part of the unreserved
 // memory. Only live objects count, so a delete, an expiry or a clear makes room at once. Dead objects stay
-// until the reaper has purged them, and have a separate limit.
+// until the reaper has purged them, and have a separate limit. All objects together must also fit into the
+// memory of the process, and their index into the heap of the node's thread.
 //
 // Invariant: the counts cover exactly the objects that are neither volatile nor hints.
 
@@ -16,6 +17,7 @@ import { endOf } from '../../core/versions/lifetime.js'
 import type { BucketLimits } from '../../storage/buffer/bucket-limits.js'
 import { entryUnits } from '../../storage/buffer/layout.js'
 import { entryUnitsMin } from '../../storage/buffer/pools.js'
+import { amplificationMax } from '../../storage/shared-rows/shared-store.js'
 import type { Generations } from '../shared/generations.js'
 
 /** Expiry times are rounded down to a multiple of this. */
@@ -23,6 +25,18 @@ const slotMs: Millis = 100
 const never = Number.POSITIVE_INFINITY
 /** Exceeds what the gateways can have in flight to one node. */
 const headroomBytesMax = 32 * 1024 * 1024
+/** The heap that the store's index needs for a row, in addition to its key. */
+const indexRowBytes = 100
+/** The store's index may take this share of the heap. */
+const indexShareMax = 0.5
+
+/** The memory of one node. */
+export interface NodeSizes {
+  readonly bufferBytes: number
+  /** What the process can afford for the store, including its index. */
+  readonly storeBytes: number
+  readonly heapBytes: number
+}
 
 /** The objects in one generation of a bucket. */
 interface Usage {
@@ -47,6 +61,7 @@ export class StoreUsage implements Room {
   private readonly byPrefix = new Map<string, Usage>()
   private bytes = 0
   private liveBytes = 0
+  private indexBytes = 0
   /** Objects that expire in this slot or earlier are dead. It never moves back, even if the clock does. */
   private slot: number
   private clears = 0
@@ -55,11 +70,11 @@ export class StoreUsage implements Room {
 
   constructor(
     private readonly budgets: Budgets,
-    capacityBytes: number,
+    private readonly sizes: NodeSizes,
     private readonly ports: UsagePorts,
   ) {
     this.slot = slotOf(ports.wall())
-    this.deadBytesMax = Math.max(capacityBytes, limits.deadBytesMin)
+    this.deadBytesMax = Math.max(sizes.bufferBytes, limits.deadBytesMin)
     this.publish()
   }
 
@@ -77,6 +92,7 @@ export class StoreUsage implements Room {
     const slot = slotOf(endOf(bytes, start, end, -never))
     usage.bytes += change
     this.bytes += change
+    this.indexBytes += sign * indexBytesOf(key)
     if (slot > this.slot && !usage.isCleared) {
       this.addLive(usage, change)
       if (slot !== never) addTo(usage.expiring, slot, change)
@@ -99,7 +115,8 @@ export class StoreUsage implements Room {
 
   private publish(): void {
     const max = this.budgets.storedBytesMax
-    const isNearlyFull = this.liveBytes > max - Math.min(max / 2, headroomBytesMax) || this.hasManyDead(1 / 2)
+    const hasManyLive = this.liveBytes > max - Math.min(max / 2, headroomBytesMax)
+    const isNearlyFull = hasManyLive || this.hasManyDead(1 / 2) || this.fillsProcess(1 / 2)
     if (isNearlyFull !== this.isNearlyFull) this.ports.publish(isNearlyFull)
     this.isNearlyFull = isNearlyFull
   }
@@ -108,10 +125,16 @@ export class StoreUsage implements Room {
     return this.bytes - this.liveBytes > this.deadBytesMax * share
   }
 
+  private fillsProcess(share: number, moreBytes = 0): boolean {
+    const { indexBytes, sizes } = this
+    if (indexBytes > sizes.heapBytes * indexShareMax * share) return true
+    return amplificationMax * (this.bytes + moreBytes) + indexBytes > sizes.storeBytes * share
+  }
+
   /** True if the reaper should not wait for `reapAfterMs`. */
   get needsReaping(): boolean {
     this.advance()
-    return this.hasManyDead(1 / 16)
+    return this.hasManyDead(1 / 16) || this.fillsProcess(1 / 8)
   }
 
   shortageFor(writes: readonly (readonly [key: Key, bytes: number])[]): Shortage | undefined {
@@ -126,6 +149,7 @@ export class StoreUsage implements Room {
       const sum = addTo(wanted, owner, bytes)
       if (this.liveBytes + sum > limit && this.liveBytesOf(owner) + sum > limit)
         return { lacksRoom: bucket, cause: budget === 0 ? 'shared' : 'budget', bytesPerNode: limit }
+      if (this.fillsProcess(1, sum)) return { lacksRoom: bucket, cause: 'process', bytesPerNode: this.bytes }
     }
     return undefined
   }
@@ -179,6 +203,11 @@ function slotOf(time: Millis): number {
 /** An object counts as much as it does toward a budget in the object buffer. */
 function chargeOf(key: Key, objectBytes: number): number {
   return 8 * Math.max(entryUnits(key.length, objectBytes), entryUnitsMin)
+}
+
+/** Every object can come to have two rows, because a delete adds one to the expiry index. */
+function indexBytesOf(key: Key): number {
+  return 2 * (key.length + indexRowBytes)
 }
 
 /** Returns the new sum. A sum of 0 has no entry. */

@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { threadId } from 'node:worker_threads'
 import { RingspunError } from '../../base/errors.js'
 import { seededRandom } from '../../base/random.js'
+import { heapBytesFor, storeBytesFor } from '../../base/system/machine-memory.js'
 import type { Incarnation, Millis } from '../../base/units.js'
 import { decodeHistory, emptyHistory, type History, mergeHistories } from '../../core/membership/history.js'
 import { type Ring, ringFromJson } from '../../core/ring/ring.js'
@@ -383,10 +384,15 @@ export class NodeData {
 
   private async measure(store: Store): Promise<StoreUsage> {
     const { memory, ring } = this
-    const { shared, node } = this.task
+    const { shared, node, sharesThread } = this.task
     const status = new StatusTable(shared.status, shared.counters)
     memory.limits.preferStored()
-    const usage = new StoreUsage(memory.limits, memory.capacityBytes, {
+    const sizes = {
+      bufferBytes: memory.capacityBytes,
+      storeBytes: storeBytesFor(ring.nodes.length, memory.capacityBytes),
+      heapBytes: heapBytesFor(ring.nodes.length, sharesThread),
+    }
+    const usage = new StoreUsage(memory.limits, sizes, {
       wall,
       generations: new Generations(shared.generations),
       publish: (isNearlyFull) => status.setNearlyFull(node, isNearlyFull),

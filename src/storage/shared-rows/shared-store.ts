@@ -15,7 +15,7 @@ import type { SegmentLog } from './segment-log.js'
 const headerBytes = 8
 const deletion = -1
 /** Compaction runs while the log is this many times as large as its live records. */
-const amplificationMax = 2
+export const amplificationMax = 2
 /** A commit compacts at most this many times its own size, so that no commit pauses the node for long. */
 const compactionRate = 4
 
