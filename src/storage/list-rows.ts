@@ -19,8 +19,8 @@ import type { Row, RowKey, Write } from './store.js'
 
 /**
  * A new format is needed whenever an object would get a different entry. Lists in an unknown format are
- * rebuilt. In `plain`, a nested field has no entries for paths through arrays. A node uses `nested` only while
- * it has such a field, because the previous release does not know that format.
+ * rebuilt. In `plain`, a nested field has no entries for paths through arrays. A node uses `nested` only
+ * while it has such a field, because the previous release does not know that format.
  */
 const formats = { plain: 1, nested: 2 } as const
 /** A second part of the format, at the end of the owner row. */
