@@ -17,12 +17,8 @@ import { type Bounds as EntryBounds, end } from '../core/indexing/pages.js'
 import type { Bounds } from './row-keys.js'
 import type { Row, RowKey, Write } from './store.js'
 
-/**
- * A new format is needed whenever an object would get a different entry. Lists in an unknown format are
- * rebuilt. In `plain`, a nested field has no entries for paths through arrays. A node uses `nested` only
- * while it has such a field, because the previous release does not know that format.
- */
-const formats = { plain: 1, nested: 2 } as const
+/** Must change whenever an object would get a different entry. Lists in a different format are rebuilt. */
+const format = 1
 /** A second part of the format, at the end of the owner row. */
 const revision = 1
 const writer = new Writer(256)
@@ -130,9 +126,9 @@ export function decodeHeader({ row, value }: Row): ListHeader {
  * The owner row names the incarnations that keep the lists up to date. A node writes it before its meta row,
  * so it names the previous incarnation too.
  */
-export function ownerWrite(previous: Incarnation, present: Incarnation, lists: readonly ListHeader[]): Write {
+export function ownerWrite(previous: Incarnation, present: Incarnation): Write {
   writer.reset()
-  writer.u8(lists.some(hasNestedField) ? formats.nested : formats.plain)
+  writer.u8(format)
   writer.f64(previous)
   writer.f64(present)
   writer.u8(revision)
@@ -142,19 +138,8 @@ export function ownerWrite(previous: Incarnation, present: Incarnation, lists: r
 /** Throws `Malformed` if the row is corrupt. */
 export function isOwner(value: Uint8Array, incarnation: Incarnation): boolean {
   const reader = new Reader(unsealed(value))
-  const format = reader.u8()
-  if (format !== formats.plain && format !== formats.nested) return false
-  const isMaintained = [reader.f64(), reader.f64()].includes(incarnation)
+  const isMaintained = reader.u8() === format && [reader.f64(), reader.f64()].includes(incarnation)
   return isMaintained && reader.rest > 0 && reader.u8() === revision
-}
-
-/** Whether a list may lack entries because of its format. `isOwner` must have accepted the owner row. */
-export function isOutdated(list: ListHeader, owner: Uint8Array): boolean {
-  return owner[0] === formats.plain && hasNestedField(list)
-}
-
-function hasNestedField({ fields }: ListHeader): boolean {
-  return fields.some((name) => name.includes('.'))
 }
 
 function unsealed(value: Uint8Array): Uint8Array {

@@ -70,22 +70,17 @@ test('an array in a later field matters only to a range that has a bound on it, 
   expect(await errorOf(() => keysOf(bucket, { equals: ['ann', 'news'] }))).toMatchObject(arrayRefusal)
 })
 
-test('a bound is rejected for as long as the path of its field leads through an array in any entry', async () => {
-  const orders = cluster.bucket('array-paths', { indexes: { by: ['items.sku'] } })
-  await orders.put('a', { items: { sku: 'tea' } })
-  await orders.put('empty', { items: [] })
-  await orders.put('list', ['a', 'empty'])
+test('a range fails if its index is empty because the path of a field leads through arrays', async () => {
+  const orders = cluster.bucket('array-paths', { indexes: { by: ['items.sku'], other: ['note.text'] } })
+  expect(await keysOf(orders, { equals: ['tea'] })).toBe('')
+  await orders.put('a', { items: [{ sku: 'tea' }], note: [] })
   const refusal = { code: 'option-invalid', message: expect.stringContaining('leads through an array') }
-  const value = { items: [{ sku: 'tea' }] }
-  for (const write of [() => orders.put('z', value), () => orders.map('z').put(value)]) {
-    expect(await keysOf(orders, { equals: ['tea'] })).toBe('a')
-    await write()
-    for (const bounds of [{ equals: ['tea'] }, { prefix: 't' }, { from: 'x' }, { to: 'x' }])
-      for (const call of [() => keysOf(orders, bounds), () => orders.count({ index: 'by', ...bounds })])
-        expect(await errorOf(call)).toMatchObject(refusal)
-    expect([await keysOf(orders, {}), await orders.count({ index: 'by' })]).toEqual(['z a', 2])
-    await orders.delete('z')
-  }
+  for (const bounds of [{ equals: ['tea'] }, {}])
+    for (const call of [() => keysOf(orders, bounds), () => orders.count({ index: 'by', ...bounds })])
+      expect(await errorOf(call)).toMatchObject(refusal)
+  expect(await keysOf(orders, { index: 'other' })).toBe('')
+  await orders.put('a', { items: { sku: 'jam' } })
+  expect(await keysOf(orders, { equals: ['tea'] })).toBe('')
 })
 
 test('a bounded range or count needs no further read to rule out arrays', async () => {

@@ -41,7 +41,7 @@ function downgrade(world: World): void {
   const { disk } = nodeOf(world, 1)
   const meta = disk.rowsWithin('m', 'n').find(({ row }) => row === metaRow)
   const { incarnation } = decodeMeta(meta?.value as Uint8Array)
-  const { row, value } = ownerWrite(incarnation, incarnation, [])
+  const { row, value } = ownerWrite(incarnation, incarnation)
   const withoutRevision = withChecksum((value as Uint8Array).subarray(0, -5))
   disk.commit([tombstone, { row, value: withoutRevision }], 'disk', () => {})
   world.pass(100)

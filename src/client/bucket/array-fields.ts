@@ -1,6 +1,5 @@
-// Rejects a bound on a field that holds arrays or sets, or whose path leads through arrays. An index has one
-// entry per value, and none for the elements, so such a range would silently leave out the values that
-// contain the bound.
+// Rejects a bound on a field that holds arrays or sets. An index has one entry per value, and none for the
+// elements, so such a range would silently leave out the values that contain the bound.
 //
 // Invariant: every call checks again, because any writer may store an array at any time. The index does not
 // distinguish arrays from NaN and objects, which rightly match no bound, so the check reads those values. It
@@ -45,7 +44,7 @@ async function checkField<T>(
     }
   })
   if (!hasArray) return
-  const reason = `${option} cannot apply to the field ${name} of bucket ${bucket.name}, which holds an array or a set, or leads through an array: an index does not contain their elements`
+  const reason = `${option} cannot apply to the field ${name} of bucket ${bucket.name}, which holds an array or a set: an index does not contain their elements`
   throw withRemedy(
     new RingspunError('option-invalid', reason, { option }),
     'store one value in that field, or one key per element, such as "news:17", and read those keys with a prefix',
@@ -58,7 +57,7 @@ function fieldIn(value: unknown, name: string): unknown {
   return name.split('.').reduce(propertyOf, value) ?? propertyOf(value, name)
 }
 
-/** The field is undefined if its path leads through an array, and with the codec 'bytes'. */
+/** With the codec 'bytes', the field is unknown. */
 function mayBeArray(field: unknown): boolean {
   return !Number.isNaN(field) && !isPlainObject(field)
 }

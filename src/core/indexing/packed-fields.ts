@@ -29,13 +29,6 @@ export function propertyOf(bytes: Uint8Array, from: number, end: number, name: U
   return -1
 }
 
-/** Whether the value at this offset is an array that is not empty. */
-export function hasElements(bytes: Uint8Array, at: number, end: number): boolean {
-  const type = bytes[at] as number
-  if (type === 0xdc || type === 0xdd) return uintAt(bytes, at + 1, type === 0xdc ? 2 : 4, end) > 0
-  return at < end && type > 0x90 && type < 0xa0
-}
-
 /** Whether the value from `at` to `end` is this string. */
 function isText(bytes: Uint8Array, at: number, end: number, text: Uint8Array): boolean {
   const start = end - text.length

@@ -3,9 +3,8 @@
 // compares their fields.
 //
 // Invariants: no term is a prefix of another term. A value is left out of an index only if one of the fields
-// is missing, null or undefined. A field whose path leads through an array with elements is not missing, but
-// counts as an array. Nodes read the fields from the stored bytes, so they all compute the same entry for an
-// object, whichever program wrote it.
+// is missing, null or undefined. Nodes read the fields from the stored bytes, so they all compute the same
+// entry for an object, whichever program wrote it.
 
 import { float64At, latin1Slice, latin1Write, onlyMalformed, viewOf } from '../../base/bytes.js'
 import { limits } from '../../base/limits.js'
@@ -18,7 +17,7 @@ import { isLater } from '../versions/merge.js'
 import { codecOf } from '../versions/mode.js'
 import type { Sibling } from '../versions/object.js'
 import { decodeVerified } from '../versions/object-codec.js'
-import { hasElements, propertyOf, skip, textHead, uintAt } from './packed-fields.js'
+import { propertyOf, skip, textHead, uintAt } from './packed-fields.js'
 
 /** The names that lead to a field, from the outermost object inwards, in UTF-8. */
 type Path = readonly Buffer[]
@@ -48,8 +47,6 @@ const scratch = Buffer.allocUnsafeSlow(
 )
 const scratchView = new DataView(scratch.buffer)
 let used = 0
-/** Whether a path of the current field has led into an array. */
-let hasMetArray = false
 
 /** Parses the name of a field, such as `address.city`. */
 export function fieldOf(name: string): Field {
@@ -121,12 +118,9 @@ export function siblingsEntry(
   const { value, encoding, type } = latest
   if (type === undefined) return valueEntry(value, 0, value.length, encoding, fields, key, keyStart)
   used = 0
-  if (type !== dataTypes.map) return undefined
-  for (const field of fields) {
-    hasMetArray = false
-    if (!field.some((path) => writeOfMap(value, path)) && !writeMetArray()) return undefined
-  }
-  return withKey(key, keyStart)
+  const isIndexed =
+    type === dataTypes.map && fields.every((field) => field.some((path) => writeOfMap(value, path)))
+  return isIndexed ? withKey(key, keyStart) : undefined
 }
 
 /** The entry of a plain value. `encoding` is the encoding byte of its sibling. */
@@ -143,9 +137,8 @@ export function valueEntry(
   used = 0
   for (const field of fields) {
     let isWritten = false
-    hasMetArray = false
     for (const path of field) isWritten ||= writeAt(bytes, start, end, path)
-    if (!isWritten && !writeMetArray()) return undefined
+    if (!isWritten) return undefined
   }
   return withKey(key, keyStart)
 }
@@ -280,7 +273,7 @@ function writeOfMap(map: Uint8Array, [name, ...inner]: Path): boolean {
   const field = fieldOfMap(map, (name as Buffer).toString('latin1'))
   if (field === undefined) return false
   if (field.type === 'value' && field.codec === codecs.messagePack)
-    return writeWithin(field.bytes, 0, field.bytes.length, inner, 0)
+    return writeAt(field.bytes, 0, field.bytes.length, inner)
   if (inner.length > 0) return false
   if (field.type === 'value') return writeText(field.bytes, 0, field.bytes.length)
   return field.type === 'number' ? writeInteger(field.number) : writeType(types.unordered)
@@ -288,24 +281,12 @@ function writeOfMap(map: Uint8Array, [name, ...inner]: Path): boolean {
 
 /** Writes the term of a field within a MessagePack value. Returns false if the field is absent. */
 function writeAt(bytes: Uint8Array, start: number, end: number, path: Path): boolean {
-  const at = propertyOf(bytes, start, end, path[0] as Buffer)
-  return at >= 0 && writeWithin(bytes, at, end, path, 1)
-}
-
-/** Like `writeAt`, but starts at the property to which the first `depth` names have led. */
-function writeWithin(bytes: Uint8Array, start: number, end: number, path: Path, depth: number): boolean {
   let at = start
-  for (let step = depth; step < path.length; step++) {
-    hasMetArray ||= hasElements(bytes, at, end)
-    at = propertyOf(bytes, at, end, path[step] as Buffer)
+  for (const name of path) {
+    at = propertyOf(bytes, at, end, name)
     if (at < 0) return false
   }
   return writeStored(bytes, at, end)
-}
-
-/** Writes the term of a field that no path has found. Returns false unless an array was in the way. */
-function writeMetArray(): boolean {
-  return hasMetArray && writeType(types.unordered)
 }
 
 const nil = 0xc0

@@ -333,7 +333,7 @@ export class Indexes {
   addWrites(deleted: Iterable<Key>, written: readonly { readonly key: Key }[], writes: Write[]): void {
     if (this.byPrefix.size === 0) return
     const { incarnation } = this.ports.incarnationInfo
-    if (this.hasUnsaved) writes.push(ownerWrite(incarnation, incarnation, this.all))
+    if (this.hasUnsaved) writes.push(ownerWrite(incarnation, incarnation))
     for (const index of this.unsaved) writes.push(headerWrite(index))
     this.unsaved.clear()
     for (const key of deleted) {

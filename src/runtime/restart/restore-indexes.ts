@@ -4,8 +4,7 @@
 // Invariant: indexes are kept only if every write of an object row since they were built has maintained them.
 // Otherwise all of them are deleted before the node writes its meta row, and are rebuilt later. That happens
 // if they have an older format, after the store has lost data, and if a partition is marked
-// unsound, which means that its rows were written outside the journal or could not be read. If the format
-// affects only some indexes, the others are kept.
+// unsound, which means that its rows were written outside the journal or could not be read.
 
 import { onlyMalformed } from '../../base/bytes.js'
 import type { Incarnation, Key } from '../../base/units.js'
@@ -17,7 +16,6 @@ import {
   allListRows,
   decodeHeader,
   isHeaderRow,
-  isOutdated,
   isOwner,
   listIdOfRow,
   listRow,
@@ -52,7 +50,7 @@ type Found = (indexes: readonly Index[] | undefined) => void
 interface StoredLists {
   /** In the order of their numbers. */
   readonly indexes: Index[]
-  /** The numbers of the indexes that are outdated, or whose deletion was interrupted. */
+  /** The numbers of the indexes whose deletion was interrupted. */
   readonly dropped: number[]
   /** The highest number that has any row. */
   readonly lastId: number
@@ -74,7 +72,7 @@ export function restoreIndexes(
     else if (indexes === undefined)
       store.deleteRange(allListRows.from, allListRows.to, (error) => done(error, []))
     else
-      store.commit([ownerWrite((meta as Meta).incarnation, incarnation, indexes)], 'os', (error) =>
+      store.commit([ownerWrite((meta as Meta).incarnation, incarnation)], 'os', (error) =>
         done(error, indexes),
       )
   }
@@ -83,13 +81,13 @@ export function restoreIndexes(
     if (hasLostData || !isMaintained(first, meta)) return found(undefined)
     store.walk(unsoundBounds.after, unsoundBounds.before, 1, (failure, marks) => {
       if (failure !== undefined || marks.length > 0) found(undefined)
-      else restoreMaintained(sources, (first as Row).value, found)
+      else restoreMaintained(sources, found)
     })
   })
 }
 
-function restoreMaintained(sources: IndexSources, owner: Uint8Array, done: Found): void {
-  readHeaders(sources, owner, { indexes: [], dropped: [], lastId: 0 }, (lists) => {
+function restoreMaintained(sources: IndexSources, done: Found): void {
+  readHeaders(sources, { indexes: [], dropped: [], lastId: 0 }, (lists) => {
     const last = lists?.indexes.at(-1)
     if (lists === undefined || last === undefined) return done(undefined)
     resumeDeletions(sources, lists.dropped, last.id, () => restoreChanges(sources, lists.indexes, done))
@@ -106,16 +104,15 @@ function isMaintained(first: Row | undefined, meta: Meta | undefined): boolean {
 }
 
 /** Adds the lists whose numbers are above `lists.lastId`. */
-function readHeaders(sources: IndexSources, owner: Uint8Array, lists: StoredLists, done: ListsFound): void {
+function readHeaders(sources: IndexSources, lists: StoredLists, done: ListsFound): void {
   const { after, before } = listsAfter(lists.lastId)
   sources.store.walk(after, before, 1, (error, [row]) => {
     if (error !== undefined) return done(undefined)
     if (row === undefined) return done(lists)
     const lastId = listIdOfRow(row.row)
     try {
-      const header = isHeaderRow(row.row) ? decodeHeader(row) : undefined
-      if (header !== undefined && !isOutdated(header, owner)) {
-        const index = new Index(header, true, sources.lists)
+      if (isHeaderRow(row.row)) {
+        const index = new Index(decodeHeader(row), true, sources.lists)
         index.isReady = index.built === sources.ring.partitions
         lists.indexes.push(index)
       } else lists.dropped.push(lastId)
@@ -123,7 +120,7 @@ function readHeaders(sources: IndexSources, owner: Uint8Array, lists: StoredList
       onlyMalformed(failure)
       return done(undefined)
     }
-    readHeaders(sources, owner, { ...lists, lastId }, done)
+    readHeaders(sources, { ...lists, lastId }, done)
   })
 }
 

@@ -63,27 +63,11 @@ describe('an index entry', () => {
   })
 
   it('is missing only if a field is missing, null or undefined', () => {
-    const value = { a: { b: { c: 'found' } }, none: null, unset: undefined, list: [], 'x.y': 2 }
+    const value = { a: { b: { c: 'found' } }, none: null, unset: undefined, list: [1], 'x.y': 2 }
     expect(entryOf(value, ['a.b.c'])).toBe(`${termsOf(['found'])}k`)
     expect(entryOf(value, ['x.y'])).toBe(`${termsOf([2])}k`)
     for (const field of ['x', 'a.x', 'a.b.c.d', 'none', 'unset', 'list.0'])
       expect(entryOf(value, [field]), field).toBeUndefined()
-  })
-
-  it('counts as an array if the path of a field leads through an array with elements', () => {
-    for (const length of [1, 15, 16, 70_000]) {
-      const items = new Array(length).fill(1)
-      for (const field of ['items.sku', 'items.0', 'in.items.a.b'])
-        expect(entryOf({ items, in: { items } }, [field]), field).toBe('\0k')
-    }
-    expect(entryOf({ items: [1], at: true }, ['items.sku', 'at'])).toBe(`\0${termsOf([true])}k`)
-  })
-
-  it('is not affected by an array that hides no field', () => {
-    expect(entryOf({ items: [1], 'items.sku': 2 }, ['items.sku'])).toBe(`${termsOf([2])}k`)
-    expect(entryOf({ items: [1] }, ['items.sku', 'missing'])).toBeUndefined()
-    expect(entryOf({ items: [1], in: {} }, ['in.sku'])).toBeUndefined()
-    expect(entryOf([{ in: { sku: 1 } }], ['in.sku'])).toBeUndefined()
   })
 
   it('sorts values without an order first, and bytes as strings', () => {

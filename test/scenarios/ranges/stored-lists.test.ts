@@ -3,13 +3,12 @@
 
 import { describe, expect, it } from 'vitest'
 import { randomBelow, seededRandom } from '../../../dist/base/random.js'
-import { pack } from '../../../dist/client/values/pack.js'
-import { nameOf, termsOf } from '../../../dist/core/indexing/terms.js'
+import { termsOf } from '../../../dist/core/indexing/terms.js'
 import { simBucket } from '../../../dist/lab/sim/client.js'
 import { placedValue, placeField } from '../../../dist/lab/sim/oracle.js'
 import type { World } from '../../../dist/lab/sim/world.js'
 import type { WorldOptions } from '../../../dist/lab/sim/world-options.js'
-import { entryWrite, listRow, ownerRow, ownerWrite } from '../../../dist/storage/list-rows.js'
+import { entryWrite, listRow } from '../../../dist/storage/list-rows.js'
 import { decodeMeta, encodeMeta, metaRow } from '../../../dist/storage/meta.js'
 import type { Store } from '../../../dist/storage/store.js'
 import { answerOf, mustPut, nodeOf, settle, startWorld, untilFlushed } from '../../lab/sim/helpers.js'
@@ -140,55 +139,6 @@ describe('an index that is no longer declared', () => {
     expect(reopenAfter(6)).toBe(3)
     expect(reopenAfter(6)).toBe(0)
     expect(listRowsOf(world)).toHaveLength(1)
-  })
-})
-
-describe('an index with a nested field', () => {
-  const bySku = { fields: ['items.sku'] }
-  const formatsOf = (world: World) => [...world.nodes.values()].map(({ disk }) => disk.peek(ownerRow)?.[0])
-  const readyOf = (world: World) =>
-    listsOf(world).map(({ all }) => all.filter(({ isReady }) => isReady).map(({ name }) => name))
-
-  function indexedWorld(order: readonly (typeof bySku)[]): World {
-    const world = startWorld({ seed: 1, nodes: 2 })
-    place(world, 'plain', 1)
-    mustPut(world, 'order', pack({ items: [{ sku: 'tea' }] }, 100), { ...latest, encoding: 2 })
-    for (const index of order) keys(world, index)
-    untilFlushed(world)
-    settle(world, 30_000)
-    return world
-  }
-
-  it.each([
-    ['first', [bySku, byPlace]],
-    ['last', [byPlace, bySku]],
-  ])('is the only one rebuilt if it is the %s index of the older format', (_, order) => {
-    const world = indexedWorld(order)
-    world.crash('process')
-    for (const { disk } of world.nodes.values()) {
-      const { incarnation } = decodeMeta(disk.peek(metaRow) as Uint8Array)
-      const { row } = entryWrite(listRow(1 + order.indexOf(bySku)), '\0order', Number.POSITIVE_INFINITY)
-      expect(disk.peek(row)).toBeDefined()
-      disk.commit([{ row, value: undefined }, ownerWrite(incarnation, incarnation, [])], 'disk', () => {})
-    }
-    world.pass(100)
-    world.start()
-    expect(readyOf(world)).toEqual([[nameOf(byPlace.fields)], [nameOf(byPlace.fields)]])
-    expect([keys(world, bySku), keys(world, byPlace)]).toEqual([['order'], ['plain']])
-    expectRight(world)
-  })
-
-  it('survives restarts, in a format that the previous release rebuilds', () => {
-    const world = indexedWorld([bySku])
-    for (let restarts = 0; restarts < 2; restarts++) {
-      expect(formatsOf(world)).toEqual([2, 2])
-      restart(world)
-      expect(readyOf(world)).toEqual([[nameOf(bySku.fields)], [nameOf(bySku.fields)]])
-    }
-  })
-
-  it('is the only reason for that format', () => {
-    expect(formatsOf(indexedWorld([byPlace]))).toEqual([1, 1])
   })
 })
 
