@@ -83,7 +83,9 @@ export class PublishedStats implements StatsObserver {
       const { prefix, slot, changed } = bucket
       for (let at = changed.pop(); at !== undefined; at = changed.pop()) this.write(bucket, at)
       const until = Math.min(bucket.knownUntil, bucket.hasExpiries ? keyStats.nextExpiry : never)
-      slot.unlock(keyStats.lastExpiry, until, this.shadowed.has(prefix))
+      // Statistics that have passed `knownUntil` stay wrong if the clock then moves backwards.
+      const from = bucket.knownUntil > keyStats.asOf ? keyStats.lastExpiry : never
+      slot.unlock(from, until, this.shadowed.has(prefix))
     }
   }
 

@@ -5,10 +5,14 @@ import { expect, it } from 'vitest'
 import { planOf } from '../../../dist/lab/sim/plan.js'
 import { runPlan } from '../../../dist/lab/sim/run.js'
 
-/** In this seed, a write replaces a row that was corrupt in one read, which must not spoil the statistics. */
-const pinned = 757_972_008
+const pinned = [
+  // A write replaces a row that was corrupt in one read, which must not spoil the statistics.
+  757_972_008,
+  // A key expires on disk and is deleted, and then the clock moves back to before its expiry.
+  9_200_349,
+]
 
-it.each([9, 10, 11, pinned])(
+it.each([9, 10, 11, ...pinned])(
   'a simulated cluster keeps its guarantees under the faults of seed %i',
   (seed) => {
     const { violations, faults } = runPlan(planOf(seed))
