@@ -76,17 +76,22 @@ export class Totals {
   sumsUp(cells: Cells): boolean {
     const labelAt = cells.findIndex(([, cell]) => isLabel(cell))
     if (labelAt >= 0) {
-      const amounts = cells
-        .slice(labelAt + 1)
-        .filter(([column, cell]) => this.columns.has(column) && readingsOf(cell)[0]?.value)
-      // Neighboring records often share a value, such as a year, so one record's totals must repeat it all.
-      const holdsSums = (range: keyof Sums) =>
-        amounts[this.records[range] > 1 ? 'some' : 'every']((each) => this.isSum(each, range))
-      return amounts.length > 0 && (holdsSums('all') || holdsSums('group'))
+      const amounts = cells.slice(labelAt + 1)
+      return this.holdsSums(amounts, 'all') || this.holdsSums(amounts, 'group')
     }
     if (this.records.all < 2 || !isBlank(cells[0]?.[1])) return false
     const filled = cells.filter(([, cell]) => !isBlank(cell))
     return filled.length > 0 && filled.every((each) => this.isSum(each, 'all') || this.isSum(each, 'group'))
+  }
+
+  /** Neighboring records often share a value, such as a year, so one record's totals must repeat it all. */
+  private holdsSums(cells: Cells, range: keyof Sums): boolean {
+    if (!cells.some((each) => this.isSum(each, range))) return false
+    const repeats = ([column, cell]: Cells[number]) => {
+      const [value, sum] = [readingsOf(cell)[0]?.value, this.columns.get(column)?.[range][0]]
+      return value === undefined || sum === undefined || value === sum || this.isSum([column, cell], range)
+    }
+    return this.records[range] > 1 || cells.every(repeats)
   }
 
   /** The cells may have been rounded after they were added up. */

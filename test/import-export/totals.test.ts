@@ -38,6 +38,7 @@ test.each([
   ['a sum without a label', 'name,n\na,1\nb,2\nc,3\n'],
   ['a label beside a repeated year', 'name,year,n\nAll ages,2020,5\nAll men,2020,2\nAll women,2020,3\n'],
   ['a label beside the next year', 'name,year\nAll floods,1900\nAll floods,1901\nAll floods,1902\n'],
+  ['a label beside a repeated year and a zero', 'name,year,n\nMen,2024,5\nAll,2024,0\nWomen,2024,3\n'],
   ['a label among zeros', 'name,n\na,0\nb,0\nall,0\n'],
 ])('%s is a record', async (_, text) => {
   const found = await read(text, numbered)
