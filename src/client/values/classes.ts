@@ -66,7 +66,7 @@ function usesPrivateField(source: string): boolean {
 
 const privateAccesses = /\.#([\p{ID_Start}_$\\][\p{ID_Continue}$\\]*)/gu
 const statelessMembers = /\bstatic\s*#([\p{ID_Continue}$\\]+)|(?<!\.)#([\p{ID_Continue}$\\]+)\s*\(/gu
-const fieldDeclarations = /#(?<!\.#|\bstatic\s*#)([\p{ID_Continue}$\\]+)(?![\p{ID_Continue}$\\]|\s*\()/gu
+const fieldDeclarations = /#(?<=(?:[{};\n]|\*\/)[ \t]*#)([\p{ID_Continue}$\\]+)[ \t]*(?:[;=}\r\n]|\/[/*])/gu
 const commentLines = /^[ \t]*(\/\/.*|\/\*[\s\S]*?\*\/)/gm
 /** TypeScript and esbuild guard private methods with a WeakSet of the instances. */
 const compiledPrivateMethods = /[\w$]+\(this, _[\w$]*instances\b/g

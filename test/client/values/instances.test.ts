@@ -52,6 +52,8 @@ test.each([
   'save() { return repository.save(this) }',
   '#check() {} save() { this.#check() }',
   'static async #check() {} #checkAll () {} save() { Money.#check(); this.#checkAll() }',
+  '#check() {} save() { this.#check(); return "Money#check failed" } // see #check\n',
+  '#check() {} static is(other) { return #check in other } save() { this.#check() }',
   'get #sign() { return 1 } format() { return this.#sign }',
   'static #count = 0; count() { return Money.#count }',
   'save() { __classPrivateFieldGet(this, _Money_instances, "m", _Money_check).call(this) }',
