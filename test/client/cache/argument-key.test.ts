@@ -46,6 +46,7 @@ test.each(
     'an array with a symbol as a key': Object.assign([], { [Symbol('greater')]: 1 }),
     'hidden state in a named property of an array': Object.assign([], { id: new Secret() }),
     'hidden state in the result of toJSON': { toJSON: () => new Secret() },
+    'a subclass of Uint8Array, which may have fields': new (class extends Uint8Array {})(1),
     'a cycle': circular,
   }),
 )('an argument with %s has no key', (_name, where) => {
@@ -142,9 +143,7 @@ test.each([
 test('arrays, dates and bytes differ from their subclasses', () => {
   class Path extends Array {}
   class Day extends Date {}
-  class Address extends Uint8Array {}
   const zoned = (zone: string) => Object.assign(new Day(0), { zone })
-  const addressOn = (network: string) => Object.assign(Address.of(1), { network })
   const all = () => [
     [],
     new Path(),
@@ -154,8 +153,6 @@ test('arrays, dates and bytes differ from their subclasses', () => {
     zoned('b'),
     Buffer.of(1),
     Uint8Array.of(1),
-    addressOn('a'),
-    addressOn('b'),
   ]
   const keys = () => all().map((each) => keyOf(each))
   expect([...new Set(keys())]).toEqual(keys())
