@@ -146,7 +146,7 @@ const shortages: Readonly<Record<string, (bucket: unknown) => string>> = {
   shared: (bucket) => `the cluster's memory is full, and bucket ${String(bucket)} does not evict`,
   dead: () => "the cluster's memory is full of deleted and expired values that have not been purged yet",
   process: (bucket) =>
-    `the process has too little memory or heap for more keys, and bucket ${String(bucket)} does not evict`,
+    `the machine or container has too little memory or heap, which a larger \`memory\` does not change, and bucket ${String(bucket)} does not evict`,
 }
 
 function reasonOf(code: ErrorCode, details: ErrorDetails): string {
