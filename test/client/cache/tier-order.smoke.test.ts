@@ -293,10 +293,15 @@ describe.concurrent('a write-behind tier', () => {
   test('ends with the value of a forced load, not with the buffered one that it replaces', async () => {
     const { cache, calls, stored } = open({ writes: { behind: 3_600_000 } })
     await Promise.all([cache.set('a', 1), cache.set('b', 3)])
-    await sleep(2)
     await cache.getOrSet('a', () => 2, { mode: 'load' })
     await expect.poll(stored).toEqual({ a: 2 })
     expect(calls).toEqual(['set 1', 'set 2'])
+  })
+
+  test('lets each of several forced loads in one millisecond call its loader', async () => {
+    const { cache } = open({ writes: { behind: 3_600_000 } })
+    for (let round = 0; round < 200; round++)
+      expect(await cache.getOrSet('a', () => round, { mode: 'load' })).toBe(round)
   })
 
   test('receives a loaded value at once, because other threads cannot cancel a buffered one', async () => {
