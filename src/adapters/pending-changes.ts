@@ -6,7 +6,6 @@
 // delayed, and only by a clear, so closing the cluster cannot lose a removal. A later change of its key
 // cancels a delayed set, and therefore cannot be overtaken by it.
 
-import { getOrInsert } from '../base/maps.js'
 import type { Millis } from '../base/units.js'
 import { within } from '../runtime/threads/within.js'
 
@@ -47,7 +46,7 @@ export class PendingChanges<V> {
 
   /** Returns the instance that all stores on this cache object share. */
   static of<V>(cache: NamedCache): PendingChanges<V> {
-    return getOrInsert(byCache, cache, () => new PendingChanges(cache.name)) as PendingChanges<V>
+    return byCache.getOrInsertComputed(cache, () => new PendingChanges(cache.name)) as PendingChanges<V>
   }
 
   /** Whether the cache itself can answer a read of this key at once. */

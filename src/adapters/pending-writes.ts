@@ -6,7 +6,6 @@
 // write, because the bucket itself orders and combines the writes of a key.
 
 import { RingspunError } from '../base/errors.js'
-import { getOrInsert } from '../base/maps.js'
 import type { ClusterBucket } from '../client/bucket/bucket.js'
 import { resumeCall } from '../client/home/await-home.js'
 import { graceMs } from '../client/requests/open-requests.js'
@@ -32,8 +31,8 @@ export class PendingWrites {
   /** Returns the instance that all `Bucket` objects of this name share. */
   static of(bucket: { readonly name: string }): PendingWrites {
     const cluster = (bucket as Partial<ClusterBucket<unknown>>).types?.core ?? bucket
-    const byName = getOrInsert(byCluster, cluster, () => new Map())
-    return getOrInsert(byName, bucket.name, () => new PendingWrites(bucket))
+    const byName = byCluster.getOrInsertComputed(cluster, () => new Map())
+    return byName.getOrInsertComputed(bucket.name, () => new PendingWrites(bucket))
   }
 
   /** Starts the read synchronously if it has nothing to wait for. */

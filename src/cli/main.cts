@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 // The entry point of the `ringspun` command. It sets the size of libuv's thread pool before anything can
 // start the pool, because all stores in the process share it (docs/internals/durability.md). This file is
-// CommonJS because Node 20 uses that pool to read ES modules.
+// CommonJS, so that it does not depend on whether the runtime reads ES modules through that pool.
 
 process.env['UV_THREADPOOL_SIZE'] ??= '16'
 

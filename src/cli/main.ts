@@ -1,6 +1,5 @@
 #!/usr/bin/env node
-// The entry point as an ES module, for programs that start dist/cli/main.js directly. Setting the thread pool
-// size here works only on Node 22 and later, whereas main.cts works on all versions.
+// The entry point as an ES module, for programs that start dist/cli/main.js directly.
 
 process.env['UV_THREADPOOL_SIZE'] ??= '16'
 

@@ -3,7 +3,6 @@
 //
 // Invariant: every tile, notice and chart uses this one definition of a node that is away.
 
-import { getOrInsert } from '../base/maps.js'
 import type { NodeStatus } from '../client/api/reports.js'
 import { preferenceList } from '../core/ring/preference.js'
 import type { Ring } from '../core/ring/ring.js'
@@ -21,7 +20,7 @@ export function failingBuckets(ring: Ring, nodes: readonly NodeStatus[], { exist
   const fewestByN = new Map<number, number>()
   return existing
     .filter(({ n, r, w, exact }) => {
-      const fewest = getOrInsert(fewestByN, n, () => fewestReplicas(ring, n, nodes))
+      const fewest = fewestByN.getOrInsertComputed(n, () => fewestReplicas(ring, n, nodes))
       // Unless a bucket is exact, any other node stands in for a replica.
       return fewest === 0 || (exact === true ? fewest : reachable) < Math.min(Math.max(r, w), nodes.length)
     })

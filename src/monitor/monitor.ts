@@ -2,7 +2,6 @@
 // it.
 
 import { RingspunError } from '../base/errors.js'
-import { getOrInsert } from '../base/maps.js'
 import type { AttachedCluster, Cluster } from '../client/api/api.js'
 import { describe } from '../client/arguments/keys.js'
 import {
@@ -113,7 +112,7 @@ const readers = new WeakMap<AttachedCluster, ClusterReader>()
 /** Returns the metrics in the Prometheus text format 0.0.4, so that you can serve them yourself. */
 export function metricsOf(cluster: Cluster | AttachedCluster): string {
   checkCluster(cluster)
-  const reader = getOrInsert(readers, cluster, () => new ClusterReader(cluster))
+  const reader = readers.getOrInsertComputed(cluster, () => new ClusterReader(cluster))
   return exposition(familiesOf(reader.read()))
 }
 

@@ -183,7 +183,7 @@ export class Pipe {
 
   private use(socket: Socket): void {
     const reader = new ReplyReader((reply) => this.take(reply), this.itemsMax)
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       this.receivedAt = now()
       try {
         reader.push(chunk)

@@ -8,7 +8,6 @@
 // Invariant: a command asks for all its locks at once, and only when its own connection lets it run. It
 // therefore waits only for earlier commands. Those may wait for memory, which has a deadline (connection.ts).
 
-import { getOrInsert } from '../base/maps.js'
 import { bucketLaneOf, bucketModeOf, type Locks, locksOf, singleKeyMode } from './command-locks.js'
 import type { Arguments, Command, Session } from './commands/command.js'
 import { isAwaited, KeyOrder, laneOf, type Ticket } from './key-order.js'
@@ -138,7 +137,7 @@ export class Isolation {
       const order = this[kind]
       const byMode = new Map<LockMode, Part>()
       for (const [lane, mode] of locks[kind]) {
-        const part = getOrInsert(byMode, mode, () => newPart(claim, order, mode))
+        const part = byMode.getOrInsertComputed(mode, () => newPart(claim, order, mode))
         order.enter(part, lane)
       }
       claim.parts.push(...byMode.values())

@@ -5,7 +5,7 @@
 // bytes in any other encoding fail the read.
 
 import { createReadStream } from 'node:fs'
-import { pipeline, type Transform } from 'node:stream'
+import { pipeline } from 'node:stream'
 import { TextDecoder } from 'node:util'
 import * as zlib from 'node:zlib'
 import { RingspunError } from '../base/errors.js'
@@ -110,14 +110,7 @@ async function decompressed(source: Source, fault: Fault): Promise<AsyncIterable
   if (reason !== undefined) throw fault(undefined, reason)
   // `pipeline` reports an error of either stream to the consumer of the last one.
   if (magic.startsWith('1f8b')) return pipeline(all, zlib.createGunzip({ chunkSize: chunkBytes }), () => {})
-  return magic === '28b52ffd' ? pipeline(all, createUnzstd(fault), () => {}) : all
-}
-
-function createUnzstd(fault: Fault): Transform {
-  const { createZstdDecompress } = zlib as { createZstdDecompress?: () => Transform }
-  if (createZstdDecompress !== undefined) return createZstdDecompress()
-  const reason = 'is compressed with zstd, which needs Node.js 22.15 or later: unpack it, or use gzip'
-  throw fault(undefined, reason)
+  return magic === '28b52ffd' ? pipeline(all, zlib.createZstdDecompress(), () => {}) : all
 }
 
 /** The preferred name of an encoding, such as utf-8 for utf8. */

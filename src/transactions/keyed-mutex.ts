@@ -4,7 +4,6 @@
 // Invariant: a caller that has left is in no queue, so it holds up nobody.
 
 import { Chain, type Link } from '../base/chain.js'
-import { getOrInsert } from '../base/maps.js'
 
 /** A caller's place in the queue of one key. */
 export interface MutexPlace extends Link<MutexPlace> {
@@ -38,7 +37,7 @@ export class KeyedMutex {
       if (--blocked === 0) start()
     }
     const places = [...new Set(keys)].map((key) => {
-      const queue = getOrInsert(this.queues, key, () => new Chain<MutexPlace>())
+      const queue = this.queues.getOrInsertComputed(key, () => new Chain<MutexPlace>())
       const place: MutexPlace = { key, queue, onFirst, previous: undefined, next: undefined }
       if (queue.size > 0) blocked++
       queue.push(place)

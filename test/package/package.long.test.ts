@@ -255,7 +255,7 @@ describe('the manifest', () => {
   })
 
   it('requires the version of Node.js that its @types/node describes', () => {
-    expect(manifest.engines.node).toBe('>=20.19')
+    expect(manifest.engines.node).toBe('>=26')
     expect(manifest.devDependencies['@types/node']).toMatch(/^20\./)
   })
 })

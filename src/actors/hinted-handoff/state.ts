@@ -1,7 +1,6 @@
 // The state of hinted handoff: how much the node stores for each owner, and which hints are in flight. The
 // hints themselves are objects in the node's buffer and store, under special keys (core/protocol/hint.ts).
 
-import { getOrInsert } from '../../base/maps.js'
 import type { Key, Millis, NodeId, Partition, RequestId } from '../../base/units.js'
 import { singleAddress } from '../../core/protocol/address.js'
 import { keyOfHint } from '../../core/protocol/hint.js'
@@ -137,7 +136,7 @@ export function deleteHint(
 
 /** Returns the owner's entry, creating it if necessary. */
 export function hintsOf(state: HintedHandoffState, owner: NodeId, now: Millis): OwnerHints {
-  return getOrInsert(state.owners, owner, () => ({
+  return state.owners.getOrInsertComputed(owner, () => ({
     count: 0,
     bytes: 0,
     since: now,

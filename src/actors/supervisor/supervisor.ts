@@ -7,7 +7,6 @@
 
 import { unreachable } from '../../base/assert.js'
 import { limits } from '../../base/limits.js'
-import { getOrInsert } from '../../base/maps.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { singleAddress, supervisorThread } from '../../core/protocol/address.js'
 import type { Envelope, SupervisorMessage } from '../../core/protocol/envelope.js'
@@ -68,7 +67,7 @@ export const supervisorActor: Actor<SupervisorState, SupervisorMessage> = {
 }
 
 function recordOf(state: SupervisorState, node: NodeId): NodeRecord {
-  return getOrInsert(state.nodes, node, () => ({
+  return state.nodes.getOrInsertComputed(node, () => ({
     state: 'starting',
     startCount: 0,
     isSilent: false,

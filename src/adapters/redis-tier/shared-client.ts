@@ -4,7 +4,6 @@
 // Invariant: background work never connects a lazy client. The thread may serve values that other threads
 // have cached, so its watchers cannot pause. They use a stand-in client until the application's is ready.
 
-import { getOrInsert } from '../../base/maps.js'
 import type { Millis } from '../../base/units.js'
 import { backgroundClock } from '../../runtime/threads/clock.js'
 import { commandsOf, type RedisClient, type RedisCommands, type StandIn } from './client.js'
@@ -15,7 +14,10 @@ type Scheduled = Pick<Watcher, 'recover' | 'verify'>
 const sharedClients = new WeakMap<RedisClient, SharedClient>()
 
 export function sharedClientOf(client: RedisClient): SharedClient {
-  return getOrInsert(sharedClients, client, () => new SharedClient(commandsOf(client), backgroundClock))
+  return sharedClients.getOrInsertComputed(
+    client,
+    () => new SharedClient(commandsOf(client), backgroundClock),
+  )
 }
 
 export class SharedClient implements RedisCommands {

@@ -5,7 +5,6 @@
 // Invariant: calls share a survey only if they are simultaneous, so no call relies on an earlier reply.
 
 import { RingspunError } from '../../base/errors.js'
-import { getOrInsert } from '../../base/maps.js'
 import type { Millis } from '../../base/units.js'
 import { queueMicrotask } from '../../runtime/threads/clock.js'
 import { type RedisClusterCommands, type RedisCommands, unlessRefused } from './client.js'
@@ -23,7 +22,7 @@ const surveys = new WeakMap<RedisCommands, Promise<unknown>>()
 export async function confirmPrimaries(redis: RedisCommands, timeout: Millis): Promise<void> {
   const { cluster } = redis
   if (cluster === undefined) return
-  const survey = getOrInsert(surveys, redis, () => {
+  const survey = surveys.getOrInsertComputed(redis, () => {
     queueMicrotask(() => surveys.delete(redis))
     const known = new Set(redis.servers().map(({ address }) => address))
     return Promise.all([...known].map((address) => ask(cluster, address, known)))

@@ -50,14 +50,9 @@ function openOwn(): OwnPipe {
     for (const onWake of [...listeners]) onWake()
     return true
   }
-  // Node 20's types omit `onread` here. It avoids the buffer that a stream would allocate for each wake-up.
-  const options = {
-    fd: descriptor,
-    readable: true,
-    writable: false,
-    onread: { buffer: Buffer.alloc(64), callback },
-  }
-  const socket = new Socket(options)
+  // `onread` avoids the buffer that a stream would allocate for each wake-up.
+  const onread = { buffer: Buffer.alloc(64), callback }
+  const socket = new Socket({ fd: descriptor, readable: true, writable: false, onread })
   socket.unref()
   return { descriptor, file, socket, listeners }
 }

@@ -14,7 +14,7 @@ export function blockUntilWoken(words: Int32Array, at: number, seen: number, msM
 
 /**
  * Calls `onWoken` from the event loop when this thread is woken. If the word no longer equals `seen`, it
- * returns false and never calls `onWoken`. On Node 20 to 26, such a wait wakes the event loop but does not
+ * returns false and never calls `onWoken`. Such a wait wakes the event loop but does not
  * keep it alive.
  */
 export function whenWoken(words: Int32Array, at: number, seen: number, onWoken: () => void): boolean {

@@ -344,8 +344,8 @@ export interface ClusterOptions extends Partial<Omit<BucketProperties, 'exact' |
    */
   readonly hash?: 'halfsip' | 'md5'
   /**
-   * The storage engine, fixed when the directory is created. `'sqlite'` needs Node.js 22.13 or later but no
-   * native package, and writes more to the disk. To convert a directory, back it up and restore it.
+   * The storage engine, fixed when the directory is created. `'sqlite'` needs no native package, but writes
+   * more to the disk. To convert a directory, back it up and restore it.
    * @defaultValue 'rocksdb', or 'sqlite' where RocksDB does not load, as on Alpine, Bun and Deno
    */
   readonly store?: 'rocksdb' | 'sqlite'

@@ -4,7 +4,6 @@
 // Invariant: a range is rejected only if its index has no entry, and a value has an array on a field's path.
 
 import { RingspunError, withRemedy } from '../../base/errors.js'
-import { getOrInsert } from '../../base/maps.js'
 import type { Millis } from '../../base/units.js'
 import { end } from '../../core/indexing/pages.js'
 import type { StoredObject } from '../../core/versions/object.js'
@@ -25,7 +24,7 @@ const trustedUntil = new WeakMap<ClusterCore, Map<string, Millis>>()
 export async function checkArrayPaths<T>(bucket: Ranged<T>, core: ClusterCore, query: Query): Promise<void> {
   const nested = query.names.filter((name) => name.includes('.'))
   if (nested.length === 0) return
-  const trusted = getOrInsert(trustedUntil, core, () => new Map<string, Millis>())
+  const trusted = trustedUntil.getOrInsertComputed(core, () => new Map<string, Millis>())
   const index = bucket.prefix + query.names.join('\0')
   if (now() < (trusted.get(index) ?? 0)) return
   const values = await sampleOf(bucket, core, query).catch((error: unknown) => {

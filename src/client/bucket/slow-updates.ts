@@ -4,7 +4,6 @@
 // Invariant: a key's slow updates are in call order, and the success of one moves only the later ones.
 
 import { withoutGeneration } from '../../base/internal-key.js'
-import { getOrInsert } from '../../base/maps.js'
 import type { Key, Millis } from '../../base/units.js'
 import type { Deadline } from '../requests/window/deadline.js'
 import type { WriteQueues } from '../requests/write-queue.js'
@@ -22,9 +21,9 @@ export class SlowPlace {
     key: Key,
     private readonly deadline: Deadline,
   ) {
-    this.byKey = getOrInsert(byThread, writes, () => new Map())
+    this.byKey = byThread.getOrInsertComputed(writes, () => new Map())
     this.key = withoutGeneration(key)
-    this.updates = getOrInsert(this.byKey, this.key, () => [])
+    this.updates = this.byKey.getOrInsertComputed(this.key, () => [])
     this.updates.push(deadline)
   }
 

@@ -4,7 +4,6 @@
 // Invariant: a thread warns once for each kind of feature, and never if the application has chosen the scope.
 
 import { RingspunError, withRemedy } from '../../base/errors.js'
-import { getOrInsert } from '../../base/maps.js'
 import type { BucketProperties } from '../api/api.js'
 import { describe } from '../arguments/keys.js'
 import type { ClusterCore } from '../cluster/core.js'
@@ -35,7 +34,7 @@ export type HostScoped = keyof typeof warnings
 const silencedOfAll = new WeakMap<object, Set<string>>()
 
 function silencedOf({ activity }: ClusterCore): Set<string> {
-  return getOrInsert(silencedOfAll, activity, () => new Set())
+  return silencedOfAll.getOrInsertComputed(activity, () => new Set())
 }
 
 export function warnOfHostScope(core: ClusterCore, kind: HostScoped, name: string): void {

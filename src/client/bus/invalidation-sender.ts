@@ -2,7 +2,6 @@
 //
 // Invariant: a call that changes a cache with `home: 'all'` resolves only once its invalidation is on disk.
 
-import { getOrInsert } from '../../base/maps.js'
 import { retry } from '../../base/retry.js'
 import { wholeSlot } from '../../runtime/shared/invalidations.js'
 import { cacheWall, now, threadClock, wall } from '../../runtime/threads/clock.js'
@@ -25,8 +24,8 @@ const durably = { dw: 1 }
 /** Returns the log of a cache, and creates the bucket of all logs on first use. */
 function invalidationLogOf(cluster: LogCluster, cache: string): InvalidationLog {
   const { core } = cluster
-  const logs = getOrInsert(logsOfAll, core, () => new Map())
-  return getOrInsert(logs, cache, () => {
+  const logs = logsOfAll.getOrInsertComputed(core, () => new Map())
+  return logs.getOrInsertComputed(cache, () => {
     const bucket = cluster.storedBucket<Uint8Array>(invalidationsBucket, invalidationProperties)
     return new InvalidationLog(cache, {
       now,

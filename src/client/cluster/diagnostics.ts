@@ -6,7 +6,7 @@ import { isBytes } from '../../base/bytes.js'
 import type { Millis } from '../../base/units.js'
 import { isCacheBucket } from '../arguments/keys.js'
 
-const calls = tracingChannel<unknown, object>('ringspun:request')
+const calls = tracingChannel<object, object>('ringspun:request')
 
 export function isTraced(): boolean {
   return calls.hasSubscribers

@@ -4,7 +4,6 @@
 // Invariant: a key is logged once, and a bucket's keys cannot flood the log.
 
 import { bucketOf } from '../../base/internal-key.js'
-import { getOrInsert } from '../../base/maps.js'
 import type { Key, Millis } from '../../base/units.js'
 import { userKey } from '../arguments/keys.js'
 
@@ -21,7 +20,7 @@ export class LongWaits {
   report(key: Key): void {
     const bucket = bucketOf(key)
     const name = userKey(key).toString()
-    const names = getOrInsert(this.logged, bucket, () => new Set<string>())
+    const names = this.logged.getOrInsertComputed(bucket, () => new Set<string>())
     if (names.has(name) || names.size >= keysPerBucketMax) return
     names.add(name)
     this.log(

@@ -74,9 +74,7 @@ export function keyFailure(
   const [bucket, key] = [bucketOf(internalKey), userKey(internalKey).toString()]
   const shown = isTransactionBucket(bucket) ? 'a record' : JSON.stringify(key.slice(0, shownMax))
   const what = `${verb} ${shown} in ${bucket}`
-  // In Node.js 20, adding properties after a spread takes longer than creating the error.
-  const all = Object.assign({}, details, { bucket, key })
-  return new RingspunError(code, `${what}: ${withNotes(reason, notes)}`, all)
+  return new RingspunError(code, `${what}: ${withNotes(reason, notes)}`, { ...details, bucket, key })
 }
 
 const pauseNote = 'this thread was blocked for'

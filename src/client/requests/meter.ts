@@ -7,7 +7,6 @@
 
 import { type ErrorCode, errorTable } from '../../base/errors.js'
 import { bucketOf } from '../../base/internal-key.js'
-import { getOrInsert } from '../../base/maps.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import type { Message } from '../../core/protocol/envelope.js'
 import {
@@ -47,7 +46,7 @@ export class Meter {
 
   /** Returns the offset of a bucket's counters, which the counting methods take as `bucket`. */
   bucket(name: string): number {
-    return getOrInsert(this.buckets, name, () => this.counters.group(this.thread, 'bucket', name))
+    return this.buckets.getOrInsertComputed(name, () => this.counters.group(this.thread, 'bucket', name))
   }
 
   /** Counts a get that was served from shared memory, and returned this many values. */

@@ -2,7 +2,6 @@
 // window for calls.
 
 import { RingspunError } from '../../base/errors.js'
-import { getOrInsert } from '../../base/maps.js'
 import type { Key } from '../../base/units.js'
 import { clearTimeout, now, setTimeout } from '../../runtime/threads/clock.js'
 import type { MutexPlace, MutexTicket } from '../../transactions/keyed-mutex.js'
@@ -43,7 +42,7 @@ export class TransactionAdmission implements Admission {
   }
 
   join({ places, ready }: MutexTicket): void {
-    const thread = getOrInsert(linesByCore, this.core, () => new TransactionLines(now))
+    const thread = linesByCore.getOrInsertComputed(this.core, () => new TransactionLines(now))
     this.deadline.line = this.lines = new KeyLines(thread, places)
     if (ready === undefined) return
     this.lines.startWaiting()

@@ -4,7 +4,6 @@
 // Invariant: a transaction moves only with those that it waits for, directly or through others. They were all
 // called before it.
 
-import { getOrInsert } from '../../base/maps.js'
 import type { Millis } from '../../base/units.js'
 import type { MutexPlace } from '../../transactions/keyed-mutex.js'
 import { Line, type TurnTaker } from '../requests/window/line.js'
@@ -73,7 +72,7 @@ export class KeyLines implements Pick<Line, keyof Line> {
   }
 
   startWaiting(): void {
-    for (const { queue } of this.places) getOrInsert(this.thread.byQueue, queue, () => new Line())
+    for (const { queue } of this.places) this.thread.byQueue.getOrInsertComputed(queue, () => new Line())
     this.thread.waiting.add(this)
   }
 

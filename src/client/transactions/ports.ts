@@ -1,7 +1,6 @@
 // Connects the transaction protocol (src/transactions) to a thread's requests, clock and shared memory.
 
 import { bucketOf, bucketPrefix } from '../../base/internal-key.js'
-import { getOrInsert } from '../../base/maps.js'
 import { timeLeft } from '../../base/retry.js'
 import { randomBytes } from '../../base/system/entropy.js'
 import type { Key, Millis, Partition } from '../../base/units.js'
@@ -27,7 +26,7 @@ const byCore = new WeakMap<ClusterCore, Transactions>()
 
 /** Creates the protocol's state at its first use. It holds `core`, but never `core.current`. */
 export function transactionsOf(core: ClusterCore): Transactions {
-  return getOrInsert(byCore, core, () => new Transactions(new ClientPorts(core)))
+  return byCore.getOrInsertComputed(core, () => new Transactions(new ClientPorts(core)))
 }
 
 /** Longer timers are timeouts and cleanups, which must not keep the process alive after a close. */
@@ -100,7 +99,7 @@ class ClientPorts implements TransactionPorts {
 
   peek(key: Key): FoundObject | undefined {
     const bucket = bucketOf(key)
-    const keys = getOrInsert(this.keys, bucket, () => new BucketKeys(this.core, bucket))
+    const keys = this.keys.getOrInsertComputed(bucket, () => new BucketKeys(this.core, bucket))
     // After a clear, the words are those of another generation.
     if (keys.internal(keys.prepare(userKey(key))) !== key) return undefined
     return readUnconfirmed(this.core, this.core.current.propertiesOf(bucket), keys.words)

@@ -4,7 +4,6 @@
 // Invariant: all its places have one arrival time, even under a new holder process. It therefore waits only
 // for earlier transactions, and a change of holder does not let later ones overtake it.
 
-import { getOrInsert } from '../../base/maps.js'
 import type { Key, Millis } from '../../base/units.js'
 import { now } from '../../runtime/threads/clock.js'
 import type { Waitlist } from '../../transactions/ports.js'
@@ -51,7 +50,7 @@ export class TransactionWaitlist implements Waitlist {
       this.tables = this.core.current.caches
       for (const key of this.keys) if (this.waitlistOf(key).isContested) this.noteConflict(key)
       const places = [...this.queuedKeys].map((key) =>
-        getOrInsert(this.places, key, () => this.waitlistOf(key)),
+        this.places.getOrInsertComputed(key, () => this.waitlistOf(key)),
       )
       areFirst = await Promise.all(
         places.map((place) => place.waitUntilFirst(() => isCurrent() && isWanted(), until)),

@@ -3,8 +3,6 @@
 //
 // Invariant: no getter or method of a value is called.
 
-import { getOrInsert } from '../../base/maps.js'
-
 /** Returns the source code of a method or an accessor, or undefined if the property holds data. */
 export function sourceOf(prototype: object, key: string | symbol): string | undefined {
   const code = codeOf(prototype, key)
@@ -44,7 +42,7 @@ const verdicts = new WeakMap<object, boolean>()
 
 /** Whether a prototype has code that keeps state outside the properties of its instances. */
 export function mayHideState(prototype: object): boolean {
-  return getOrInsert(verdicts, prototype, () => {
+  return verdicts.getOrInsertComputed(prototype, () => {
     const sources = Reflect.ownKeys(prototype).map(
       (name) =>
         sourceOf(prototype, name)?.replace(commentLines, '').replace(compiledPrivateMethods, '') ?? '',

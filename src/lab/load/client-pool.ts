@@ -6,6 +6,7 @@ import '../../runtime/threads/control.js'
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import { type Endpoint, proxy, type Remote, releaseProxy, wrap } from 'comlink'
 import { RingspunError } from '../../base/errors.js'
+import { transferring } from '../../runtime/threads/thread-pool.js'
 import { whileAlive } from './child-process.js'
 import type { ClientControl } from './client.js'
 import type { ClientSettings } from './client-settings.js'
@@ -37,7 +38,7 @@ export function startClientThreads(
     const transferList = metronome === undefined ? [port2] : [port2, metronome]
     // The task completes normally only after `close`.
     const died = new Promise<never>((_, reject) => {
-      pool.run(task, { transferList }).catch((cause: Error) => {
+      pool.run(task, transferring(transferList)).catch((cause: Error) => {
         const reason = `a client thread of the load generator failed: ${cause.message}`
         reject(new RingspunError('load-failed', reason, {}, cause))
       })

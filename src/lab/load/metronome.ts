@@ -3,6 +3,7 @@
 
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import type { Millis } from '../../base/units.js'
+import { transferring } from '../../runtime/threads/thread-pool.js'
 import type { ClientSettings, Part } from './client-settings.js'
 import { startThreads } from './thread-pool.js'
 
@@ -21,7 +22,7 @@ export async function startMetronome(settings: ClientSettings, only?: number): P
   )
   const pool = startThreads(new URL('./metronome-thread.js', import.meta.url), 'connect', 1)
   const ports = channels.map(({ port2 }) => port2)
-  await pool.run({ settings, ports, firstClient: only ?? 0 }, { transferList: ports })
+  await pool.run({ settings, ports, firstClient: only ?? 0 }, transferring(ports))
   return {
     ports: channels.map(({ port1 }) => port1),
     start: (part) => {

@@ -68,12 +68,8 @@ export async function findWorkload(
 }
 
 async function load(source: string): Promise<WorkloadKind | AnyCustomWorkload> {
-  const found = await import(pathToFileURL(source).href).catch((cause: NodeJS.ErrnoException) => {
-    const needsTypes = cause?.code === 'ERR_UNKNOWN_FILE_EXTENSION' && /\.[cm]?ts$/.test(source)
-    const reason = needsTypes
-      ? `Node.js ${process.versions.node} does not run TypeScript: use Node.js 22.18 or later, or compile the file first`
-      : cause?.message
-    throw optionError('workload', `cannot load the workload ${source}: ${reason}`, cause)
+  const found = await import(pathToFileURL(source).href).catch((cause: Error) => {
+    throw optionError('workload', `cannot load the workload ${source}: ${cause?.message}`, cause)
   })
   // The exports of a CommonJS module, as compiled TypeScript often is, may be visible only as its default.
   const workload = found.workload ?? found.default?.workload

@@ -11,7 +11,6 @@
 
 import { assert } from '../../base/assert.js'
 import { firstWhere } from '../../base/binary-search.js'
-import { getOrInsert } from '../../base/maps.js'
 import type { Random } from '../../base/random.js'
 import type { NodeId } from '../../base/units.js'
 import { placeOwners } from '../../core/ring/placement.js'
@@ -197,7 +196,7 @@ export function requestLoads(
   const replicas = new Map<number, readonly NodeId[]>()
   for (let i = 0; i < requests; i++) {
     const range = partitioning.rangeOf(nextHash())
-    const nodes = getOrInsert(replicas, range, () => partitioning.preferenceList(range, replicaCount))
+    const nodes = replicas.getOrInsertComputed(range, () => partitioning.preferenceList(range, replicaCount))
     for (const node of nodes) add(loads, node, 1)
   }
   return loads

@@ -10,7 +10,6 @@
 // - If a check must be more lenient during the fault, express that in `isCalm`, `isOnlyLate` or
 //   `ringIsFixed`.
 
-import { getOrInsert } from '../../base/maps.js'
 import { randomBelow, seededRandom } from '../../base/random.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { singleAddress, supervisorThread } from '../../core/protocol/address.js'
@@ -90,7 +89,7 @@ export class Nemesis {
   }
 
   faultsOf(node: NodeId): DiskFaults {
-    return getOrInsert(this.disks, node, () => noDiskFaults())
+    return this.disks.getOrInsertComputed(node, () => noDiskFaults())
   }
 
   /** True until the first fault. Ring changes and clears do not count as faults. */

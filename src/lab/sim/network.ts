@@ -6,7 +6,6 @@
 // add a case to `Nemesis.onNetwork`.
 
 import { onlyMalformed, Writer } from '../../base/bytes.js'
-import { getOrInsert } from '../../base/maps.js'
 import { type Random, seededRandom } from '../../base/random.js'
 import type { Millis, NodeId } from '../../base/units.js'
 import { Acknowledgements, decodeMessage, encodeEnvelope } from '../../core/protocol/codec.js'
@@ -166,7 +165,7 @@ export class Network {
   }
 
   private stream(link: number): Random {
-    return getOrInsert(this.streams, link, () => seededRandom(this.seed, 1000 + link))
+    return this.streams.getOrInsertComputed(link, () => seededRandom(this.seed, 1000 + link))
   }
 }
 

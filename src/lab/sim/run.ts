@@ -15,7 +15,6 @@
 //     shrink.ts     minimizes a failing plan
 
 import type { RareBranch } from '../../actors/actor.js'
-import { getOrInsert } from '../../base/maps.js'
 import { randomBelow, seededRandom } from '../../base/random.js'
 import type { Millis } from '../../base/units.js'
 import { type Application, ApplicationWorkload } from './application.js'
@@ -161,7 +160,7 @@ function rareBranches(
   const random = seededRandom(plan.seed, 3)
   return (branch) => {
     if (branch === 'read-by-messages') return plan.exact?.readsMemory === false
-    const count = getOrInsert(counts, branch, () => ({ taken: 0, seen: 0 }))
+    const count = counts.getOrInsertComputed(branch, () => ({ taken: 0, seen: 0 }))
     count.seen++
     // Simulated clients seldom write at once, and have few keys. Odd seeds always take these paths.
     const isBySeed = branch === 'batch-of-one' || branch === 'keys-filtered'

@@ -8,7 +8,6 @@
 import { Malformed, viewOf } from '../../base/bytes.js'
 import { RingspunError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
-import { getOrInsert } from '../../base/maps.js'
 import type { KeyInput } from '../../client/api/api.js'
 import { plainFailure } from '../../client/attach/failures.js'
 import { type ChangeQueue, changeQueueOf } from '../../client/cache/changes/change-queue.js'
@@ -59,7 +58,7 @@ export class CacheCallRunner {
   run(call: CacheCall): CallResult | Promise<CallResult> {
     try {
       this.core.current.requests.check(undefined)
-      const context = getOrInsert(this.caches, call.cache, () => this.open(call.cache))
+      const context = this.caches.getOrInsertComputed(call.cache, () => this.open(call.cache))
       if (call.type === 'read') return this.read(context, call)
       return call.type === 'store' ? this.store(context, call) : this.change(context, call)
     } catch (error) {

@@ -9,7 +9,6 @@
 import { RingspunError } from '../../base/errors.js'
 import { bucketPrefix } from '../../base/internal-key.js'
 import { limits } from '../../base/limits.js'
-import { getOrInsert } from '../../base/maps.js'
 import { queueMicrotask } from '../../base/system/real-time.js'
 import type { Key } from '../../base/units.js'
 import type { BucketOptions, BucketProperties } from '../../client/api/api.js'
@@ -204,7 +203,7 @@ export class ClusterCopies implements LocalCopies {
   /** Returns the internal key. `words` is only valid until the next call. */
   private prepare(key: HomedKey): { readonly internal: Key; readonly words: KeyWords } {
     const { bucket, text } = partsOf(key)
-    const keys = getOrInsert(this.keys, bucket, () => new BucketKeys(this.cluster.core, bucket))
+    const keys = this.keys.getOrInsertComputed(bucket, () => new BucketKeys(this.cluster.core, bucket))
     const internal = keys.internal(keys.prepare(Buffer.from(text, 'latin1')))
     return { internal, words: keys.words }
   }

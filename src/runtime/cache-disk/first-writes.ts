@@ -5,7 +5,6 @@
 // No other message waits.
 
 import { bucketOf } from '../../base/internal-key.js'
-import { getOrInsert } from '../../base/maps.js'
 import type { Millis } from '../../base/units.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import { Inbox } from '../inbox.js'
@@ -53,7 +52,12 @@ export class FirstWrites {
 
   private queueOf(bucket: string): Queue {
     const endsAt = this.clock.now + firstWritesMs
-    return getOrInsert(this.queues, bucket, () => ({ bucket, writes: new Inbox(), endsAt, heldBytes: 0 }))
+    return this.queues.getOrInsertComputed(bucket, () => ({
+      bucket,
+      writes: new Inbox(),
+      endsAt,
+      heldBytes: 0,
+    }))
   }
 
   private mustWait({ bucket, endsAt, heldBytes }: Queue): boolean {

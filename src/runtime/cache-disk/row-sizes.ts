@@ -5,7 +5,6 @@
 // Invariant: the sizes and their signature describe exactly the cache's rows in the partitions before
 // `countedTo`. Saved sizes are used only if the store's rows still have that signature.
 
-import { getOrInsert } from '../../base/maps.js'
 import { attempt } from '../../base/system/attempt.js'
 import type { Key, Partition } from '../../base/units.js'
 import { type Signature, sign } from '../../core/merkle/signature.js'
@@ -98,7 +97,7 @@ export class RowSizes {
       sum.change(-1, old)
       sum.change(1, fresh)
     } else if (this.count !== undefined)
-      getOrInsert(this.count.changed, partition, () => new Map()).set(key, fresh)
+      this.count.changed.getOrInsertComputed(partition, () => new Map()).set(key, fresh)
   }
 
   /** Returns the sum that includes this key, if there is one yet. */

@@ -8,7 +8,7 @@
 import { MessageChannel } from 'node:worker_threads'
 import { type ErrorCode, type ErrorDetails, RingspunError } from '../../base/errors.js'
 import type { MessagePort } from './rendezvous.js'
-import { createPool, destroyPool } from './thread-pool.js'
+import { createPool, destroyPool, transferring } from './thread-pool.js'
 
 type Reply<R> =
   | { readonly piece: Uint8Array }
@@ -34,7 +34,7 @@ export async function* receiveChunks<R>(
   // Without a name, Piscina looks for a default export, with an `import()` that needs `eval`.
   const pool = createPool(program, { name: work, niceIncrement })
   const { port1: port, port2 } = new MessageChannel()
-  const running = pool.run({ ...input, port: port2 }, { transferList: [port2] })
+  const running = pool.run({ ...input, port: port2 }, transferring([port2]))
   const isLost = running.then(() => new Promise<never>(() => {}))
   isLost.catch(() => {})
   const isClosed = new Promise<never>((_, reject) =>

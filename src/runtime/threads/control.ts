@@ -109,7 +109,7 @@ export interface NodeControl {
   exhaust(): Promise<void>
 }
 
-/** Node.js 22 and later load their whole HTTP client to create a `MessageEvent`. The adapter needs none. */
+/** Node.js loads its whole HTTP client to create a `MessageEvent`. The adapter needs none. */
 function endpointOf(port: MessagePort): Endpoint {
   const adapt = nodeEndpoint as unknown as (port: MessagePort) => Endpoint
   return runtime === 'node' ? adapt(port) : (port as unknown as Endpoint)

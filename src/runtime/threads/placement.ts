@@ -14,7 +14,7 @@ import type { NodeTask } from './node-task.js'
 import { live } from './node-thread.js'
 import { type ReadyThread, takeThread } from './ready-threads.js'
 import { RetainedRows } from './retained-rows.js'
-import { destroyPool } from './thread-pool.js'
+import { destroyPool, transferring } from './thread-pool.js'
 
 /** If a guest has not stopped after this time, its thread hangs and is terminated with all its nodes. */
 const stopMsMax: Millis = 10_000
@@ -52,7 +52,7 @@ class GatedThread {
 
   run(task: UnplacedTask): Place['result'] {
     const placed: NodeTask = { ...task, gate: this.word, isGuest: this.hasGuests }
-    return this.thread.pool.run(placed, { transferList: [task.port, ...(task.rows ? [task.rows.port] : [])] })
+    return this.thread.pool.run(placed, transferring([task.port, ...(task.rows ? [task.rows.port] : [])]))
   }
 
   readonly end = (): Promise<void> => {

@@ -7,8 +7,8 @@
 // call. A call that no copy accepts is refused immediately.
 
 import type { MessagePort } from 'node:worker_threads'
-// Imported as a namespace, because Node 22.0 to 22.4 is missing one of these exports, and a named import
-// would prevent the whole library from loading.
+// Imported as a namespace, because in a runtime without `postMessageToThread`, a named import would prevent
+// the whole library from loading.
 import * as workers from 'node:worker_threads'
 import { RingspunError } from '../../base/errors.js'
 import { nodeProcess, runtime } from '../../base/system/node-process.js'
@@ -69,12 +69,6 @@ export async function call(thread: number, name: string, greeting: unknown): Pro
     const reason =
       'threads cannot attach by a handle on Deno: open the cluster with shared: true in each thread'
     throw new RingspunError('handle-invalid', reason)
-  }
-  if (typeof workers.postMessageToThread !== 'function') {
-    throw new RingspunError(
-      'handle-invalid',
-      `threads cannot find each other on Node ${process.version}: use 20.19 or 22.5`,
-    )
   }
   const { port1, port2 } = new workers.MessageChannel()
   // The other thread may close the port before this call has returned, and a port reports that only once.

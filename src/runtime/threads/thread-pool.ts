@@ -1,6 +1,7 @@
 // Starts and ends the Piscina pools in which nodes and background jobs run. Each pool has one thread.
 
 import { createRequire } from 'node:module'
+import type { MessagePort, StructuredSerializeOptions } from 'node:worker_threads'
 import type { Piscina } from 'piscina'
 import { findProgram } from '../../base/installation/installation.js'
 import { threadFlags } from './thread-flags.js'
@@ -15,6 +16,11 @@ export function createPool(program: () => URL, options: ConstructorParameters<ty
   // After such an error, the thread exits and its tasks fail.
   pool.on('error', () => {})
   return pool
+}
+
+/** Returns the options of a task that takes ports along. Piscina's types mistake the list for an object. */
+export function transferring(transferList: readonly MessagePort[]): Parameters<Piscina['run']>[1] {
+  return { transferList: transferList as StructuredSerializeOptions }
 }
 
 /** Piscina never releases its async resource, which Jest then reports as an open handle. */

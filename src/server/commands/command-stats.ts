@@ -1,7 +1,6 @@
 // Counts the calls of each command, for the section `commandstats` of INFO. Reading the clock twice would
 // slow down the fastest commands, so only a sample of the calls is timed.
 
-import { getOrInsert } from '../../base/maps.js'
 import type { Reply } from '../resp/reply.js'
 
 /** The first calls of a command are all timed, and then one call in this many. */
@@ -27,7 +26,7 @@ export class CommandStats {
 
   /** Runs a command, and counts the call. */
   run<Session>(command: Counted<Session>, session: Session, args: readonly Buffer[]): Reply | Promise<Reply> {
-    const counts = getOrInsert(this.counts, command.name, newCounts)
+    const counts = this.counts.getOrInsertComputed(command.name, newCounts)
     const calls = ++counts.calls
     if (calls > sampleEvery && calls % sampleEvery !== 0) return command.run(session, args)
     const startedAt = performance.now()
@@ -40,7 +39,7 @@ export class CommandStats {
 
   /** Counts an error reply. A command is `rejected` before it runs, and has `failed` if it ran. */
   countError({ name }: { readonly name: string }, kind: 'rejected' | 'failed'): void {
-    getOrInsert(this.counts, name, newCounts)[kind]++
+    this.counts.getOrInsertComputed(name, newCounts)[kind]++
   }
 
   reset(): void {

@@ -1,5 +1,4 @@
-// Loads `node:sqlite` and declares the part of it that the store uses. Node.js has the module from 22.13 on,
-// and so do Bun and Deno.
+// Loads `node:sqlite` and declares the part of it that the store uses. Bun and Deno have the module too.
 
 import { RingspunError } from '../../base/errors.js'
 import { nodeProcess } from '../../base/system/node-process.js'
@@ -29,19 +28,8 @@ let binding: Binding | undefined
 
 /** Throws `storage-unavailable` if the runtime does not provide the module. */
 export function sqlite(): Binding {
-  binding ??= loadWithoutWarning()
+  binding ??= nodeProcess.getBuiltinModule('node:sqlite') as Binding | undefined
   if (binding !== undefined) return binding
-  const reason = 'the SQLite store needs node:sqlite, which is part of Node.js 22.13 and later'
+  const reason = 'the SQLite store needs node:sqlite, which this runtime does not provide'
   throw new RingspunError('storage-unavailable', reason)
-}
-
-/** Node.js 22 warns that the module is experimental, and would do so again in the thread of every node. */
-function loadWithoutWarning(): Binding | undefined {
-  const { emitWarning } = nodeProcess
-  nodeProcess.emitWarning = () => {}
-  try {
-    return nodeProcess.getBuiltinModule('node:sqlite') as Binding | undefined
-  } finally {
-    nodeProcess.emitWarning = emitWarning
-  }
 }

@@ -59,9 +59,7 @@ describe('a trace with one key per line', () => {
   it('may be compressed with gzip, or with zstd if Node.js supports it', async () => {
     expect(await keysOf(zlib.gzipSync(text))).toEqual(keys)
     expect(await keysOf(Buffer.concat([zlib.gzipSync('a\n'), zlib.gzipSync('b\n')]))).toEqual(['a', 'b'])
-    const { zstdCompressSync } = zlib as { zstdCompressSync?: (text: string) => Buffer }
-    if (zstdCompressSync !== undefined) expect(await keysOf(zstdCompressSync(text))).toEqual(keys)
-    else expect(await refusalOf(Buffer.from('28b52ffd', 'hex'))).toMatch(/needs Node.js 22.15 or later/)
+    expect(await keysOf(zlib.zstdCompressSync(text))).toEqual(keys)
   })
 })
 

@@ -1,7 +1,6 @@
 // The part of the report that only `npm run sim -- --processes` has: the conditions that the seeds have
 // reached, the known faults, and the comparison with another build.
 
-import { getOrInsert } from '../../../dist/base/maps.js'
 import { plural, tableOf } from '../../../dist/cli/terminal/table.js'
 import { compare, type Difference, type Pair } from '../processes/compare.js'
 import { intendedDifferences } from '../processes/intended-differences.js'
@@ -25,7 +24,7 @@ export interface SearchReport {
 export function searchReportOf(results: readonly SearchResult[], task: ProcessesTask): SearchReport {
   const counts = new Map<string, { name: string; seeds: number; times: number }>()
   for (const [name, times] of results.flatMap(({ conditions }) => [...conditions])) {
-    const count = getOrInsert(counts, name, () => ({ name, seeds: 0, times: 0 }))
+    const count = counts.getOrInsertComputed(name, () => ({ name, seeds: 0, times: 0 }))
     count.seeds += Math.sign(times)
     count.times += times
   }

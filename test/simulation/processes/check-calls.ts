@@ -2,7 +2,6 @@
 // documented code, and it fails only for a reason.
 
 import { isErrorCode } from '../../../dist/base/errors.js'
-import { getOrInsert } from '../../../dist/base/maps.js'
 import type { Millis } from '../../../dist/base/units.js'
 import { type Call, type Client, describe, type History } from './history.js'
 import type { Plan } from './plan.js'
@@ -22,7 +21,7 @@ const busySlackMs: Millis = 3_000
 export function checkCalls(history: History, plan: Plan, fail: Fail): void {
   const successes = new Map<Client, Call[]>()
   for (const call of history.calls)
-    if (isServed(call)) getOrInsert(successes, call.client, () => []).push(call)
+    if (isServed(call)) successes.getOrInsertComputed(call.client, () => []).push(call)
   for (const call of history.calls) {
     const { error, outcome, client } = call
     if (outcome === 'open') {

@@ -2,7 +2,6 @@
 // longer, fails more often or loads more often. One seed proves nothing, because any change also changes the
 // schedule. A sign test therefore asks whether one build is worse in clearly more seeds than the other.
 
-import { getOrInsert } from '../../../dist/base/maps.js'
 import { type History, nothing } from './history.js'
 import type { IntendedDifference } from './intended-differences.js'
 
@@ -65,7 +64,7 @@ export function compare(pairs: readonly Pair[], intended: readonly IntendedDiffe
   for (const { seed, ...runs } of pairs)
     for (const [figure, tested] of runs.tested) {
       const base = runs.base.get(figure)
-      if (base !== undefined) getOrInsert(examples, figure, () => []).push({ seed, tested, base })
+      if (base !== undefined) examples.getOrInsertComputed(figure, () => []).push({ seed, tested, base })
     }
   const differences: Difference[] = []
   for (const figure of [...examples.keys()].sort()) {

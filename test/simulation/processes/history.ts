@@ -2,7 +2,6 @@
 // The checks see nothing else of a run.
 
 import type { ErrorDetails } from '../../../dist/base/errors.js'
-import { getOrInsert } from '../../../dist/base/maps.js'
 import type { Millis } from '../../../dist/base/units.js'
 import type { AnyCluster } from '../../../dist/client/api/api.js'
 import type { FaultKind } from './plan.js'
@@ -190,7 +189,8 @@ export class History {
   /** Returns the calls of one workload by key, each list in the order of their starts. */
   byKey(space: string): Map<string, Call[]> {
     const lists = new Map<string, Call[]>()
-    for (const call of this.calls) if (call.space === space) getOrInsert(lists, call.key, () => []).push(call)
+    for (const call of this.calls)
+      if (call.space === space) lists.getOrInsertComputed(call.key, () => []).push(call)
     return lists
   }
 

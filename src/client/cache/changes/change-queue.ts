@@ -6,7 +6,6 @@
 // therefore cannot reorder its changes.
 
 import { AsyncResource } from 'node:async_hooks'
-import { getOrInsert } from '../../../base/maps.js'
 import { now } from '../../../runtime/threads/clock.js'
 import type { ClusterCore } from '../../cluster/core.js'
 import type { CallDeadline } from '../../requests/window/deadline.js'
@@ -164,7 +163,7 @@ export class ChangeQueue {
 const queues = new WeakMap<WriteQueues, ChangeQueue>()
 
 export function changeQueueOf({ current }: ClusterCore): ChangeQueue {
-  return getOrInsert(queues, current.requests.writes, () => new ChangeQueue())
+  return queues.getOrInsertComputed(current.requests.writes, () => new ChangeQueue())
 }
 
 /**

@@ -7,7 +7,6 @@
 
 import { createHash } from 'node:crypto'
 import { limits } from '../../../base/limits.js'
-import { getOrInsert } from '../../../base/maps.js'
 import { randomBytes } from '../../../base/system/entropy.js'
 import { descriptorOf, hasMethods, prototypesOf, sourceOf } from '../../values/classes.js'
 import { isObjectIdCounter } from './value-classes.js'
@@ -25,7 +24,7 @@ const byFingerprint = new Map<string, Identity>()
 export function classIdentityOf(prototypes: readonly object[]): string | undefined {
   const prototype = prototypes.find((each) => Object.hasOwn(each, 'constructor') || hasMethods(each))
   if (prototype === undefined) return undefined
-  return getOrInsert(identities, prototype, () => identify(prototype)).text
+  return identities.getOrInsertComputed(prototype, () => identify(prototype)).text
 }
 
 function identify(prototype: object): Identity {
@@ -37,7 +36,7 @@ function identify(prototype: object): Identity {
   const isAnonymous = !prototype.constructor?.name
   if (twin !== undefined || isAnonymous || byFingerprint.size >= limits.sharedClassesMax)
     return { text: randomText() }
-  return getOrInsert(byFingerprint, fingerprint, () => ({ text: fingerprint }))
+  return byFingerprint.getOrInsertComputed(fingerprint, () => ({ text: fingerprint }))
 }
 
 function randomText(): string {

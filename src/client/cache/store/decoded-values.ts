@@ -11,7 +11,6 @@
 // Invariants: a cached value never changes. `findFresh` returns a value only if a read of shared memory that
 // started at the same time would find the same entry, still fresh.
 
-import { getOrInsert } from '../../../base/maps.js'
 import type { Millis } from '../../../base/units.js'
 import type { FrontClient } from '../../../runtime/front/client.js'
 import type { FrontSlots } from '../../../runtime/front/slots.js'
@@ -93,7 +92,7 @@ export class DecodedMemory {
 
   /** Returns the values of the cache that uses this bucket. */
   groupsOf(bucket: string): CacheGroups {
-    return getOrInsert(this.caches, bucket, () => ({ own: new HotGroup(), shared: new HotGroup() }))
+    return this.caches.getOrInsertComputed(bucket, () => ({ own: new HotGroup(), shared: new HotGroup() }))
   }
 
   /** Marks the entry as recently used for its node. As with reads, only one hit in four does this. */

@@ -6,7 +6,6 @@
 // later.
 
 import { limits } from '../../../base/limits.js'
-import { getOrInsert } from '../../../base/maps.js'
 import { sleep } from '../../../base/retry.js'
 import type { Millis, NodeId } from '../../../base/units.js'
 import type { FrontClient, FrontWrite } from '../../../runtime/front/client.js'
@@ -90,8 +89,8 @@ const queues = new WeakMap<FrontClient, Map<NodeId, Set<Waiter>>>()
 /** Repeats a write for which the front had no room. */
 export async function whenRoom(front: FrontClient, node: NodeId, write: WaitingWrite): Promise<RoomWait> {
   if (front.isStuck(node)) return 'stuck'
-  const byNode = getOrInsert(queues, front, () => new Map<NodeId, Set<Waiter>>())
-  const queue = getOrInsert(byNode, node, () => new Set<Waiter>())
+  const byNode = queues.getOrInsertComputed(front, () => new Map<NodeId, Set<Waiter>>())
+  const queue = byNode.getOrInsertComputed(node, () => new Set<Waiter>())
   if (queue.size >= limits.requestsInFlightMax) throw tooManyRequests(queue.size)
   return new Promise((resolve) => {
     queue.add({ ...write, resolve })

@@ -4,7 +4,6 @@
 // Invariant: a call that has been sent keeps its place until the tier has settled it, however late that is.
 
 import { Chain, type Link } from '../../../base/chain.js'
-import { getOrInsert } from '../../../base/maps.js'
 import type { Millis } from '../../../base/units.js'
 import { TierWaits } from '../changes/tier-waits.js'
 
@@ -83,7 +82,7 @@ export class TierOrder {
     const isSet = kind === 'set'
     const names = isSet ? [undefined, ...(tags ?? [])] : kind === 'delete' ? [] : (tags ?? [undefined])
     for (const name of new Set(names)) {
-      const lane = getOrInsert(this.lanes, name, () => new Lane())
+      const lane = this.lanes.getOrInsertComputed(name, () => new Lane())
       const slot = { call, previous: undefined, next: undefined }
       lane.enter(slot, isSet)
       call.leaveTags.push(() => {
@@ -107,7 +106,7 @@ export class TierOrder {
 
   /** Returns true if the call has the key's turn at once. */
   joinKey(call: TierCall, key: string): boolean {
-    const calls = getOrInsert(this.keys, key, () => new Chain<Slot>())
+    const calls = this.keys.getOrInsertComputed(key, () => new Chain<Slot>())
     const slot: Slot = { call, previous: undefined, next: undefined }
     calls.push(slot)
     call.leaveKey = () => {

@@ -3,7 +3,6 @@
 //
 // Invariant: a change succeeds only if no earlier write of a running thread can still undo it.
 
-import { getOrInsert } from '../../../base/maps.js'
 import type { How } from '../../../runtime/shared/invalidations.js'
 import { clearTimeout, setTimeout } from '../../../runtime/threads/clock.js'
 import { tierFailed } from '../../cluster/diagnostics.js'
@@ -72,7 +71,8 @@ export class TierWriter<T> {
     this.discard(key)
     const buffered = { write, call, isVoid: onTurn() }
     this.behind.set(key, buffered)
-    for (const tag of [undefined, ...write.tags]) getOrInsert(this.tagged, tag, () => new Set()).add(key)
+    for (const tag of [undefined, ...write.tags])
+      this.tagged.getOrInsertComputed(tag, () => new Set()).add(key)
     call.state = 'buffered'
     if (buffered.isVoid) void this.flushKey(key)
     else this.timer ??= setTimeout(() => void this.flushBuffer(), writes.behind)
@@ -198,11 +198,11 @@ export function tierWriterOf<T>(
   cache: string,
   tier: Tier<T>,
 ): TierWriter<T> {
-  const byCache = getOrInsert(writers, queue, () => new Map<string, Writers>())
-  const { order, places, byTier } = getOrInsert(byCache, cache, () => {
+  const byCache = writers.getOrInsertComputed(queue, () => new Map<string, Writers>())
+  const { order, places, byTier } = byCache.getOrInsertComputed(cache, () => {
     const order = new TierOrder()
     return { order, places: new WritePlaces(cache, tables, order.waits), byTier: new WeakMap() }
   })
   places.bind(tables)
-  return getOrInsert(byTier, tier, () => new TierWriter(cache, tier, order, places)) as TierWriter<T>
+  return byTier.getOrInsertComputed(tier, () => new TierWriter(cache, tier, order, places)) as TierWriter<T>
 }

@@ -5,7 +5,6 @@
 // Invariant: a deadline is never earlier than the timeout, and no queue moves it beyond `burstMsMax`.
 
 import { limits } from '../../../base/limits.js'
-import { getOrInsert } from '../../../base/maps.js'
 import type { Key, Millis } from '../../../base/units.js'
 import type { RequestOptions } from '../../api/api.js'
 import { writtenBucket } from '../../catalog/write-gate.js'
@@ -71,7 +70,7 @@ export class Deadlines {
 
   /** A call that replaces one of any bucket may be its next step. */
   join(call: WaitingCall, bucket: string): Backlog {
-    const backlog = getOrInsert(this.backlogs, bucket, () => new Backlog())
+    const backlog = this.backlogs.getOrInsertComputed(bucket, () => new Backlog())
     const replaces = this.vacancies > 0
     if (replaces) this.vacancies--
     backlog.add(call, this.pauses.tickedAt, replaces)

@@ -4,7 +4,6 @@
 
 import { basename, dirname, join } from 'node:path'
 import { compileFunction } from 'node:vm'
-import { getOrInsert } from '../../../../dist/base/maps.js'
 import type { LocalCluster } from '../../../../dist/owner/cluster/cluster.js'
 import { globalsOfLibrary } from './environment.js'
 import type { Library, ModuleState, Program } from './library.js'
@@ -127,7 +126,8 @@ class LoadedProgram implements Program {
 
   defines(type: unknown): boolean {
     return (
-      typeof type === 'function' && getOrInsert(this.ownTypes, type, () => this.code.includes(String(type)))
+      typeof type === 'function' &&
+      this.ownTypes.getOrInsertComputed(type, () => this.code.includes(String(type)))
     )
   }
 }

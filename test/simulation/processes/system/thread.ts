@@ -5,7 +5,6 @@
 
 import { EventEmitter } from 'node:events'
 import { assert } from '../../../../dist/base/assert.js'
-import { getOrInsert } from '../../../../dist/base/maps.js'
 import { type Random, randomBelow, seededRandom } from '../../../../dist/base/random.js'
 import type { Millis, NodeId } from '../../../../dist/base/units.js'
 import type { Timeline } from '../../../../dist/lab/sim/timeline.js'
@@ -74,7 +73,7 @@ export function currentThread(): Thread {
 /** Returns an accessor for a table of which each system has its own, such as its open files. */
 export function perSystem<T>(create: () => T): () => T {
   const tables = new WeakMap<Kernel, T>()
-  return () => getOrInsert(tables, currentThread().system, create)
+  return () => tables.getOrInsertComputed(currentThread().system, create)
 }
 
 export class Thread {

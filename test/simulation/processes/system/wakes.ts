@@ -3,7 +3,6 @@
 // Invariant: as in V8, `Atomics.notify` reaches no other process, because each process has its own buffer
 // object for a region that it has mapped.
 
-import { getOrInsert } from '../../../../dist/base/maps.js'
 import { currentThread, perSystem, type Thread } from './thread.js'
 
 class Wakes {
@@ -12,8 +11,8 @@ class Wakes {
   private readonly waiters = new Map<ArrayBufferLike, Map<number, (() => void)[]>>()
 
   waitersOf(words: Int32Array, at: number): (() => void)[] {
-    const byOffset = getOrInsert(this.waiters, words.buffer, () => new Map())
-    return getOrInsert(byOffset, words.byteOffset + at * 4, () => [])
+    const byOffset = this.waiters.getOrInsertComputed(words.buffer, () => new Map())
+    return byOffset.getOrInsertComputed(words.byteOffset + at * 4, () => [])
   }
 }
 

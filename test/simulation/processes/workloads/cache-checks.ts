@@ -1,7 +1,6 @@
 // The guarantees of a cache. It never returns a value that was replaced, removed or has expired. The opposite
 // faults count too: it loses no entry without a reason, and runs only one loader for a key at a time.
 
-import { getOrInsert } from '../../../../dist/base/maps.js'
 import type { Millis } from '../../../../dist/base/units.js'
 import { KeyFences } from '../../../../dist/client/cache/store/key-fences.js'
 import { declareConditions } from '../conditions.js'
@@ -91,7 +90,9 @@ function findCollisions(
   const bySlot = new Map<number | undefined, Call[]>()
   for (const call of history.calls)
     if (call.space === space && call.writes !== undefined && !history.isCalm(call))
-      getOrInsert(bySlot, slotOf(call.key), () => []).push({ ...call, name: 'delete', writes: nothing })
+      bySlot
+        .getOrInsertComputed(slotOf(call.key), () => [])
+        .push({ ...call, name: 'delete', writes: nothing })
   return (key) => {
     const slot = slotOf(key)
     const lists = slot === undefined ? [...bySlot.values()] : [bySlot.get(slot), bySlot.get(undefined)]

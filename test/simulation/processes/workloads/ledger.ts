@@ -1,7 +1,6 @@
 // Transfers amounts between the accounts of an exact bucket. The balances always add up to zero, so any other
 // sum shows half of a transaction. Of the transfers with one ID, only one writes.
 
-import { getOrInsert } from '../../../../dist/base/maps.js'
 import type { Bucket } from '../../../../dist/client/api/api.js'
 import type { TransactionWrites } from '../../../../dist/client/transactions/api.js'
 import type { Call, Client } from '../history.js'
@@ -84,7 +83,7 @@ export class LedgerWorkload implements Workload {
     const recorded = { ...request, space, key, name: 'transaction', writes: history.newId() }
     return history.record(client, recorded, async (call) => {
       const { replayed } = await client.cluster.update(keys, change, all)
-      if (id !== undefined) getOrInsert(this.receipts, id, () => []).push({ call, replayed })
+      if (id !== undefined) this.receipts.getOrInsertComputed(id, () => []).push({ call, replayed })
     })
   }
 

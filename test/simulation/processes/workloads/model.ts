@@ -4,7 +4,6 @@
 //
 // Invariant: a part is checked only until its first write whose effect is in doubt.
 
-import { getOrInsert } from '../../../../dist/base/maps.js'
 import type { Random } from '../../../../dist/base/random.js'
 import type { Bucket } from '../../../../dist/client/api/api.js'
 import { type Call, type Client, nothing } from '../history.js'
@@ -116,7 +115,7 @@ export class ModelWorkload<State> implements Workload {
 
   private partOf(step: Step, { thread }: Client): Part<State> {
     const [key, owner] = [`${step.key}${this.hasAudited ? '.2' : ''}`, thread.name]
-    return getOrInsert(this.parts, `${key} ${owner}`, () => ({ key, owner, made: [] }))
+    return this.parts.getOrInsertComputed(`${key} ${owner}`, () => ({ key, owner, made: [] }))
   }
 
   async audit(client: Client, isFirst: boolean): Promise<void> {

@@ -4,7 +4,6 @@
 //
 // Invariant: a call takes effect before its response or never, even if its thread has paused or died.
 
-import { getOrInsert } from '../../../../../dist/base/maps.js'
 import type { Random } from '../../../../../dist/base/random.js'
 import type { Millis } from '../../../../../dist/base/units.js'
 import type { Tier, TierChange, TierEntry } from '../../../../../dist/client/cache/api/api.js'
@@ -66,7 +65,7 @@ export class SimulatedTier {
 
   /** Returns the tier object of the client's thread. */
   connect(client: Client): Tier<Value> {
-    return getOrInsert(this.connections, client.thread, () => this.createConnection(client))
+    return this.connections.getOrInsertComputed(client.thread, () => this.createConnection(client))
   }
 
   private createConnection(client: Client): Tier<Value> {

@@ -2,7 +2,6 @@
 // has one call at a time, and no change waits for a later one. That the tier keeps no old value follows from
 // the checks of all reads, which include those of the other host.
 
-import { getOrInsert } from '../../../../../dist/base/maps.js'
 import type { Millis } from '../../../../../dist/base/units.js'
 import { declareConditions } from '../../conditions.js'
 import type { Call, Client, History, TierCall } from '../../history.js'
@@ -101,7 +100,7 @@ export function checkTierWaits({ history, space, fail }: WorkloadContext, { tier
   for (const call of history.calls)
     if (call.space === space && call.name === 'set') sets.set(call.writes, call)
   const byKey = new Map<string | undefined, TierWrite[]>()
-  for (const write of tier.writes) getOrInsert(byKey, write.key, () => []).push(write)
+  for (const write of tier.writes) byKey.getOrInsertComputed(write.key, () => []).push(write)
   for (const own of tier.writes) {
     if (!Number.isFinite(own.answeredAt)) count(history, 'a tier never responded')
     const set = sets.get(own.id)
@@ -126,7 +125,7 @@ function checkOneCall(history: History, space: string, fail: WorkloadContext['fa
   for (const call of history.tierCalls) {
     const [key] = call.keys ?? []
     if (call.space !== space || key === undefined) continue
-    const open = getOrInsert(byKey, key, () => []).filter(({ until }) => until > call.from)
+    const open = byKey.getOrInsertComputed(key, () => []).filter(({ until }) => until > call.from)
     const passed = open.find(
       ({ client, from }) => client === call.client || history.during(from, call.from).length === 0,
     )
