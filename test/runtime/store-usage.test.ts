@@ -75,24 +75,22 @@ test('dead objects hurry the reaper, and stop writes while they exceed their own
   expect([cause(), usage.needsReaping]).toEqual([undefined, false])
 })
 
-test('live objects stop writes before they exhaust the memory of the process, but dead ones do not', () => {
-  const { add, cause } = setUp({ storeBytes: 7 * MiB })
-  add(objectOf(start - 1_000), 10)
-  expect(cause()).toBeUndefined()
-  add(objectOf(), 3)
-  expect(cause()).toBe('process')
-})
-
-test('dead objects stop writes before their index exhausts the heap, until they are purged', () => {
-  const { add, purge, cause, usage, state } = setUp({ heapBytes: 4_000 })
-  const expired = objectOf(start - 1_000)
-  add(expired, 7)
-  expect([cause(), usage.needsReaping, state.isNearlyFull]).toEqual([undefined, true, true])
-  add(expired, 3)
-  expect(cause()).toBe('process')
-  purge(expired, 10)
-  expect([cause(), usage.needsReaping, state.isNearlyFull]).toEqual([undefined, false, false])
-})
+test.each([
+  ['memory', { storeBytes: 22 * MiB }],
+  ['heap', { heapBytes: 4_000 }],
+])(
+  'dead objects stop writes before they exhaust the %s of the process, until they are purged',
+  (_, sizes) => {
+    const { add, purge, cause, usage, state } = setUp(sizes)
+    const expired = objectOf(start - 1_000)
+    add(expired, 7)
+    expect([cause(), usage.needsReaping, state.isNearlyFull]).toEqual([undefined, true, true])
+    add(expired, 3)
+    expect(cause()).toBe('process')
+    purge(expired, 10)
+    expect([cause(), usage.needsReaping, state.isNearlyFull]).toEqual([undefined, false, false])
+  },
+)
 
 test('the stores get what the buffers and the application leave of the memory', () => {
   const storeMiB = (buffer: number, all: number) =>

@@ -3,8 +3,8 @@
 //
 // A bucket with a `memory` budget may fill that budget, and the other buckets share a part of the unreserved
 // memory. Only live objects count, so a delete, an expiry or a clear makes room at once. Dead objects stay
-// until the reaper has purged them, and have a separate limit. The live objects and the index of all
-// objects must also fit into the memory of the process, and that index into the heap of the node's thread.
+// until the reaper has purged them, and have a separate limit. All objects together must also fit into the
+// memory of the process, and their index into the heap of the node's thread.
 //
 // Invariant: the counts cover exactly the objects that are neither volatile nor hints.
 
@@ -128,7 +128,7 @@ export class StoreUsage implements Room {
   private fillsProcess(share: number, moreBytes = 0): boolean {
     const { indexBytes, sizes } = this
     if (indexBytes > sizes.heapBytes * indexShareMax * share) return true
-    return amplificationMax * (this.liveBytes + moreBytes) + indexBytes > sizes.storeBytes * share
+    return amplificationMax * (this.bytes + moreBytes) + indexBytes > sizes.storeBytes * share
   }
 
   /** True if the reaper should not wait for `reapAfterMs`. */
@@ -149,8 +149,7 @@ export class StoreUsage implements Room {
       const sum = addTo(wanted, owner, bytes)
       if (this.liveBytes + sum > limit && this.liveBytesOf(owner) + sum > limit)
         return { lacksRoom: bucket, cause: budget === 0 ? 'shared' : 'budget', bytesPerNode: limit }
-      if (this.fillsProcess(1, sum))
-        return { lacksRoom: bucket, cause: 'process', bytesPerNode: this.liveBytes }
+      if (this.fillsProcess(1, sum)) return { lacksRoom: bucket, cause: 'process', bytesPerNode: this.bytes }
     }
     return undefined
   }
