@@ -1,7 +1,7 @@
 // Refuses or skips the rows of totals of one input (totals.ts).
 
 import type { SourceLine } from './source.js'
-import { type Cells, isTopLabel, Totals } from './totals.js'
+import { type Cells, hasBareLabel, Totals, type Verdict } from './totals.js'
 
 interface TopRow {
   readonly place: string
@@ -12,6 +12,8 @@ interface TopRow {
 
 const fault =
   'this looks like a row of totals: leave it out with --totals skip, or import it with --totals keep'
+const doubt =
+  'this may be a row of totals, but not all its numbers are sums: remove it from the file, or import it with --totals keep'
 const examplesMax = 5
 
 export class TotalsFilter {
@@ -27,25 +29,29 @@ export class TotalsFilter {
   /** Returns undefined if the row is skipped or held back. */
   pass(place: string, cells: Cells, line: () => SourceLine): SourceLine | undefined {
     if (this.mode === 'keep') return line()
-    const isTop = this.isFirst && isTopLabel(cells)
+    // A row above the records has no sums yet, so only a bare label makes it a candidate.
+    const isTop = this.isFirst && hasBareLabel(cells)
     this.isFirst = false
-    const isTotals = this.totals.check(cells)
+    const verdict = this.totals.check(cells)
     if (isTop) {
       this.top = { place, cells, line, below: new Totals() }
       return undefined
     }
-    if (isTotals) return this.leaveOut(place)
+    if (verdict !== 'record') return this.leaveOut(place, verdict)
     this.top?.below.check(cells)
     return line()
   }
 
   end(): SourceLine[] {
     const { top } = this
-    const line = top && (top.below.sumsUp(top.cells) ? this.leaveOut(top.place) : top.line())
+    if (top === undefined) return []
+    const verdict = top.below.judge(top.cells)
+    const line = verdict === 'record' ? top.line() : this.leaveOut(top.place, verdict)
     return line === undefined ? [] : ['entry' in line ? { ...line, wasHeldBack: true } : line]
   }
 
-  private leaveOut(place: string): SourceLine | undefined {
+  private leaveOut(place: string, verdict: Verdict): SourceLine | undefined {
+    if (verdict === 'doubtful') return { place, fault: doubt }
     if (this.mode === undefined) return { place, fault }
     if (++this.skipped <= examplesMax) this.examples.push(place)
     return undefined

@@ -10,6 +10,9 @@ const label =
   /(?<!\p{L})(?:(?:sub|grand)?tot(?:als?|ale|ales|aal|alt|aux)|sum[ma]?|summ[ae]|som[am]|all|overall|(?:gesamt|zwischensumme|insgesamt)\p{L}*|razem|celkem|yhteensä|toplam|итого|всего)(?!\p{L})|[合总總小][計计]|합계/iu
 const amount = /^[-−+(]?\s*\p{Sc}?\s*-?\d[\d.,'’\s]*(?:\p{Sc}|%|[A-Z]{3})?\)?$/u
 
+/** A doubtful row has a label and a sum, but also a number that is no sum, so it may be a record. */
+export type Verdict = 'record' | 'doubtful' | 'totals'
+
 /** A cell's number, read with a decimal point or with a decimal comma, and the unit of its last digit. */
 interface Reading {
   readonly value: number
@@ -35,8 +38,8 @@ function readingsOf(cell: unknown): readonly Reading[] {
 const isBlank = (cell: unknown): boolean => cell === null || (typeof cell === 'string' && cell.trim() === '')
 const isLabel = (cell: unknown): boolean => typeof cell === 'string' && cell.length <= 80 && label.test(cell)
 
-/** A row above the records has no sums yet, so only a bare label makes it a candidate. */
-export function isTopLabel(cells: Cells): boolean {
+/** Whether a cell holds a label and nothing else. */
+export function hasBareLabel(cells: Cells): boolean {
   const isBare = (text: string) => /^\W*(?:grand\W*)?$/i.test(text.replace(label, ''))
   return cells.some(([, cell]) => isLabel(cell) && isBare(cell as string))
 }
@@ -53,12 +56,13 @@ export class Totals {
   private readonly columns = new Map<number | string, Sums>()
   private readonly records = { all: 0, group: 0 }
 
-  /** Returns true for a row of totals, and otherwise adds the row to the sums. */
-  check(cells: Cells): boolean {
-    if (this.sumsUp(cells)) {
+  /** Judges a row, and adds it to the sums if it is a record. */
+  check(cells: Cells): Verdict {
+    const verdict = this.judge(cells)
+    if (verdict !== 'record') {
       for (const { group } of this.columns.values()) group.fill(0)
       this.records.group = 0
-      return true
+      return verdict
     }
     this.records.all++
     this.records.group++
@@ -69,29 +73,34 @@ export class Totals {
         sums.all[at] = (sums.all[at] as number) + value
         sums.group[at] = (sums.group[at] as number) + value
       }
-    return false
+    return verdict
   }
 
-  /** Whether the row has a sum after a label, or starts with an empty cell and holds nothing but sums. */
-  sumsUp(cells: Cells): boolean {
+  /** A row of totals has sums after a label, or starts with an empty cell and holds nothing but sums. */
+  judge(cells: Cells): Verdict {
     const labelAt = cells.findIndex(([, cell]) => isLabel(cell))
     if (labelAt >= 0) {
-      const amounts = cells.slice(labelAt + 1)
-      return this.holdsSums(amounts, 'all') || this.holdsSums(amounts, 'group')
+      const verdicts = [this.judgeLabeled(cells, labelAt, 'all'), this.judgeLabeled(cells, labelAt, 'group')]
+      return verdicts.includes('totals') ? 'totals' : verdicts.includes('doubtful') ? 'doubtful' : 'record'
     }
-    if (this.records.all < 2 || !isBlank(cells[0]?.[1])) return false
+    if (this.records.all < 2 || !isBlank(cells[0]?.[1])) return 'record'
     const filled = cells.filter(([, cell]) => !isBlank(cell))
-    return filled.length > 0 && filled.every((each) => this.isSum(each, 'all') || this.isSum(each, 'group'))
+    const areSums = filled.every((each) => this.isSum(each, 'all') || this.isSum(each, 'group'))
+    return filled.length > 0 && areSums ? 'totals' : 'record'
   }
 
-  /** Neighboring records often share a value, such as a year, so one record's totals must repeat it all. */
-  private holdsSums(cells: Cells, range: keyof Sums): boolean {
-    if (!cells.some((each) => this.isSum(each, range))) return false
-    const repeats = ([column, cell]: Cells[number]) => {
-      const [value, sum] = [readingsOf(cell)[0]?.value, this.columns.get(column)?.[range][0]]
-      return value === undefined || sum === undefined || value === sum || this.isSum([column, cell], range)
-    }
-    return this.records[range] > 1 || cells.every(repeats)
+  private judgeLabeled(cells: Cells, labelAt: number, range: keyof Sums): Verdict {
+    const numbers = cells.slice(labelAt + 1).filter(([, cell]) => readingsOf(cell).length > 0)
+    if (!numbers.some((each) => this.isSum(each, range))) return 'record'
+    const others = numbers.filter(
+      ([column, cell]) =>
+        !this.isSum([column, cell], range) &&
+        readingsOf(cell)[0]?.value !== this.columns.get(column)?.[range][0],
+    )
+    if (others.length === 0) return 'totals'
+    if (this.records[range] > 1) return hasBareLabel(cells) ? 'totals' : 'doubtful'
+    // Neighboring records often share a value, such as a year, so one record's totals must repeat it all.
+    return others.some(([column]) => this.columns.has(column)) ? 'record' : 'doubtful'
   }
 
   /** The cells may have been rounded after they were added up. */
