@@ -13,7 +13,7 @@
 //     --dir PARENT       where to create the data directories
 //     --keep PARENT      keep the filled directories there, and reuse them in later runs
 //     --build DIST       measure another build
-// --store sqlite measures ringspun on its SQLite store, which needs Node.js 22.13 or later.
+// --store sqlite measures ringspun on its SQLite store.
 
 import { fork } from 'node:child_process'
 import { once } from 'node:events'

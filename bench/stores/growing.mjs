@@ -17,7 +17,6 @@ async function openLmdb(dir) {
   )
 }
 
-/** Needs `node:sqlite`, which Node.js has from version 22.13 on. */
 async function openSqlite(dir) {
   const sqlite = await optional('node:sqlite')
   if (sqlite === undefined) return undefined

@@ -7,7 +7,7 @@
 //     --except ROUND   leave out this round; may be repeated
 //     --only TEXT      in the round `stages`, only the stages whose name contains TEXT
 //     --seed N         in the rounds `random-corruption` and `several-stores`, the first seed
-//     --store sqlite   use the SQLite store, which needs Node.js 22.13 or later
+//     --store sqlite   use the SQLite store
 //     --threads N      the `threads` option of the clusters that the rounds open in their own programs
 
 import { parseArgs } from 'node:util'

@@ -12,7 +12,6 @@ import { newBucket, restarted } from './model.mjs'
 
 const runsPerSeed = 5
 const runMsMax = 180_000
-const hasSqlite = Number.parseInt(process.versions.node, 10) >= 24
 
 /** The steps that the previous release is known to get wrong, with the version that fixed them. */
 const fixedIn = {
@@ -60,7 +59,7 @@ function planRuns({ fitsInMemory, nodes }, choose, current, earlier) {
   const releases = Array.from({ length: runsPerSeed }, () =>
     choose.oneOf(current, current, choose.oneOf(...earlier) ?? current),
   )
-  const store = choose.below(3) === 0 && hasSqlite ? 'sqlite' : 'rocksdb'
+  const store = choose.below(3) === 0 ? 'sqlite' : 'rocksdb'
   const modes = [
     { routing: 'server' },
     { shared: { lingerMs: 0 } },

@@ -46,7 +46,7 @@ export default function install({ provide, vitest }) {
   const modules = join(installed, 'node_modules')
   const cores = Number(process.env.RINGSPUN_CORES ?? availableParallelism())
   if (cores !== availableParallelism()) patch(join(modules, 'ringspun/dist'), [fakeCores(cores)])
-  // Only downloads need extra certificates, with which Node.js 20 takes twice as long to start.
+  // Only downloads need extra certificates, which can delay the start of Node.js.
   delete env.NODE_EXTRA_CA_CERTS
   provide('installation', { folder, tarball: path, modules, user, env, cores })
   return () => rmSync(folder, { recursive: true, force: true, maxRetries: 20 })

@@ -11,7 +11,6 @@ import { expect, onTestFinished, test } from 'vitest'
 import { lockFile, unlockFile } from '../../dist/storage/file-lock.js'
 import { openCluster, temporary } from '../runtime/threads/cluster-helpers.js'
 import { withoutSlowWarnings } from '../support/slow-warnings.js'
-import { hasSqlite } from '../support/stores.js'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const isLinux = process.platform === 'linux'
@@ -35,7 +34,7 @@ async function run(home: string, ...args: readonly string[]): Promise<string> {
 }
 
 /** Makes Node.js behave like a version without `node:sqlite`. */
-const withoutSqlite = hasSqlite ? ['--no-experimental-sqlite'] : []
+const withoutSqlite = ['--no-experimental-sqlite']
 
 /** Returns the errors from opening a durable cluster and a durable bucket when no store is available. */
 function refusals(home: string): Promise<string> {
@@ -68,38 +67,33 @@ test.runIf(isLinux)('processes share a cache with koffi alone', async () => {
   expect(bucket).toMatch(/^storage-unavailable: durability 'disk' is not possible here: RocksDB, /)
 })
 
-test.runIf(isLinux && hasSqlite)(
-  'without RocksDB, a directory that has no stores yet gets SQLite',
-  async () => {
-    const home = copyWith(['koffi', '@koromix'])
-    const open = (options: string, use: string, ...flags: readonly string[]) => {
-      const program = `
+test.runIf(isLinux)('without RocksDB, a directory that has no stores yet gets SQLite', async () => {
+  const home = copyWith(['koffi', '@koromix'])
+  const open = (options: string, use: string, ...flags: readonly string[]) => {
+    const program = `
       import { Cluster } from 'ringspun'
       const log = (level, text) => level === 'warn' && console.log(text)
       await Cluster.open({ conflicts: 'siblings', dir: './data', nodes: 3, partitions: 8, log, ${options} }).then(
         async (cluster) => { console.log(cluster.options.store, ${use}); await cluster.close() },
         (error) => console.log(error.code, error.message))`
-      return run(home, ...flags, '--input-type=module', '-e', program)
-    }
-    expect(await open("durability: 'memory'", "'ran'", ...withoutSqlite)).toBe('undefined ran')
-    expect(await open("store: 'rocksdb'", '')).toMatch(/^storage-unavailable RocksDB, /)
-    expect(await open("store: 'sqlite'", '', ...withoutSqlite)).toMatch(
-      /^storage-unavailable the SQLite store /,
-    )
-    expect(await open('', "(await cluster.bucket('b').put('k', 'kept')).level")).toMatch(
-      /^\S+data will use SQLite as its store\. RocksDB, .*\nsqlite disk$/,
-    )
-    expect(await open('', "(await cluster.bucket('b').get('k')).value")).toBe('sqlite kept')
-    expect(await open("durability: 'memory'", '', ...withoutSqlite)).toMatch(
-      /^storage-unavailable the SQLite /,
-    )
+    return run(home, ...flags, '--input-type=module', '-e', program)
+  }
+  expect(await open("durability: 'memory'", "'ran'", ...withoutSqlite)).toBe('undefined ran')
+  expect(await open("store: 'rocksdb'", '')).toMatch(/^storage-unavailable RocksDB, /)
+  expect(await open("store: 'sqlite'", '', ...withoutSqlite)).toMatch(
+    /^storage-unavailable the SQLite store /,
+  )
+  expect(await open('', "(await cluster.bucket('b').put('k', 'kept')).level")).toMatch(
+    /^\S+data will use SQLite as its store\. RocksDB, .*\nsqlite disk$/,
+  )
+  expect(await open('', "(await cluster.bucket('b').get('k')).value")).toBe('sqlite kept')
+  expect(await open("durability: 'memory'", '', ...withoutSqlite)).toMatch(/^storage-unavailable the SQLite /)
 
-    // A directory with RocksDB stores must not be mistaken for an empty one.
-    rmSync(join(home, 'data'), { recursive: true })
-    await (await openCluster({ dir: join(home, 'data'), partitions: 8 })).close()
-    expect(await open('', '')).toMatch(/^storage-unavailable .*RocksDB, /m)
-  },
-)
+  // A directory with RocksDB stores must not be mistaken for an empty one.
+  rmSync(join(home, 'data'), { recursive: true })
+  await (await openCluster({ dir: join(home, 'data'), partitions: 8 })).close()
+  expect(await open('', '')).toMatch(/^storage-unavailable .*RocksDB, /m)
+})
 
 test.runIf(isLinux)('the file locks of koffi and fs-native-extensions exclude each other', async () => {
   const home = copyWith(['koffi', '@koromix'])
@@ -151,7 +145,7 @@ test.runIf(isLinux)(
     import { Cluster } from 'ringspun'
     const log = (level, text) => level === 'warn' && process.stdout.write(text + '\\n')
     // Without RocksDB, a store that is not named causes a warning of its own.
-    const store = ${hasSqlite} ? 'sqlite' : undefined
+    const store = 'sqlite'
     const open = (memory) => Cluster.open({ conflicts: 'siblings', dir: './data', nodes: 1, store, durability: 'memory', shared: { lingerMs: 0, memory }, log })
     for (const cluster of [await open(), await open(), await open('socket')]) await cluster.close()`
     const warnings = (await run(home, '--input-type=module', '-e', program)).split('\n')

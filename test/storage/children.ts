@@ -1,4 +1,4 @@
-// Child processes of the storage tests. They run compiled code, because Node 20 cannot load TypeScript.
+// Child processes of the storage tests. They run compiled code, because Node.js only strips types.
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'

@@ -2,5 +2,4 @@
 
 import type { StoreKind } from '../../dist/storage/store.js'
 
-export const hasSqlite = process.getBuiltinModule('node:sqlite') !== undefined
-export const availableStores: readonly StoreKind[] = hasSqlite ? ['rocksdb', 'sqlite'] : ['rocksdb']
+export const availableStores: readonly StoreKind[] = ['rocksdb', 'sqlite']

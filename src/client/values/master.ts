@@ -120,8 +120,8 @@ class ObjectMaster implements Master {
   private readonly nested: readonly number[]
   private shape: Shape | undefined
   /**
-   * A spread is faster than a constructor, but on Node.js 20, adding a property to its result takes over a
-   * microsecond. Callers mostly add to the outermost object and to the rows of an array, so those avoid it.
+   * A spread is faster than a constructor, but V8 can be slow to add a property to its result.
+   * Callers mostly add to the outermost object and to the rows of an array, so those avoid it.
    */
   private readonly usesSpread: boolean
   /** The values as an object, for the spread. */

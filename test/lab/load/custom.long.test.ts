@@ -94,9 +94,7 @@ test('a TypeScript module runs in processes if Node.js can run it, and is otherw
     '--requests',
     '4',
   )
-  if (process.features.typescript)
-    expect([shown.status, shown.stdout]).toEqual([0, expect.stringMatching(/^ *typed /m)])
-  else expect([shown.status, shown.stderr]).toEqual([64, expect.stringMatching(/Node\.js\s+22\.18/)])
+  expect([shown.status, shown.stdout]).toEqual([0, expect.stringMatching(/^ *typed /m)])
 })
 
 test('the command exits with its verdict although the module has left a timer running', () => {

@@ -8,7 +8,6 @@ import { Cluster } from '../../../dist/index.js'
 import { openDataDirectory } from '../../../dist/storage/data-directory.js'
 import { ringspun, serve } from '../../cli/helpers.js'
 import { openCluster, quick, refusalOf, temporary, until } from '../../runtime/threads/cluster-helpers.js'
-import { hasSqlite } from '../../support/stores.js'
 
 const keys = Array.from({ length: 100 }, (_, at) => `k${at}`)
 const values = keys.map((key, at) => key.padEnd(at % 10 === 0 ? 20_000 : 100, '.'))
@@ -28,7 +27,7 @@ async function filledDirectory(): Promise<string> {
   return dir
 }
 
-describe.runIf(hasSqlite)('a directory with the SQLite store', () => {
+describe('a directory with the SQLite store', () => {
   test('keeps that store, and is refused with another store or by a release without SQLite', async () => {
     const dir = await filledDirectory()
     expect(await refusalOf({ dir, store: 'rocksdb' })).toMatchObject({

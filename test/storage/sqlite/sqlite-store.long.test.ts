@@ -1,6 +1,5 @@
 // The SQLite store: the store contract, large values, locks, crashes, corrupt files and the order of its
-// system calls. These are long tests because CI runs the short ones on Node.js 20, which has no
-// `node:sqlite`.
+// system calls.
 
 import { execFileSync } from 'node:child_process'
 import { cpSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
@@ -17,7 +16,6 @@ import {
 } from '../../../dist/storage/sqlite/sqlite-store.js'
 import { isCorruption, isDiskFull, type Store } from '../../../dist/storage/store.js'
 import { seeds } from '../../support/runs.js'
-import { hasSqlite } from '../../support/stores.js'
 import { Child, hasStrace, script } from '../children.js'
 import {
   close,
@@ -63,14 +61,14 @@ function childArguments(plan: object): string[] {
   return [script('commit-child.mjs'), module, JSON.stringify({ dir, writes: 3, bytes: 400, ...plan })]
 }
 
-describe.runIf(hasSqlite)('the contract', () => {
+describe('the contract', () => {
   storeContract('the SQLite store', () => open({}, newDirectory()))
   storeContract('the SQLite store with a checkpoint after every commit', () =>
     open({ checkpointBytes: 1 }, newDirectory()),
   )
 })
 
-describe.runIf(hasSqlite)('a SQLite store', () => {
+describe('a SQLite store', () => {
   it.each(seeds(1, 5))(
     'agrees with a map for values of all sizes, across openings (seed %i)',
     async (seed) => {
@@ -198,7 +196,7 @@ describe.runIf(hasSqlite)('a SQLite store', () => {
   )
 })
 
-describe.runIf(hasSqlite)('the deletion of a large range in a SQLite store', () => {
+describe('the deletion of a large range in a SQLite store', () => {
   const rows = numbers(20_000).map(keyOf)
 
   it('lets other commits pass, and bounds the write-ahead log', async () => {
@@ -248,7 +246,7 @@ describe.runIf(hasSqlite)('the deletion of a large range in a SQLite store', () 
   })
 })
 
-describe.runIf(hasSqlite)('a corrupt SQLite store', () => {
+describe('a corrupt SQLite store', () => {
   const rows = numbers(600).map(
     (at) => [keyOf(at), `${at}`.padEnd(at % 100 === 0 ? 5_000 : 20, '.')] as const,
   )
@@ -349,7 +347,7 @@ describe.runIf(hasSqlite)('a corrupt SQLite store', () => {
   })
 })
 
-describe.runIf(hasSqlite && hasStrace)('the system calls of a SQLite store', () => {
+describe.runIf(hasStrace)('the system calls of a SQLite store', () => {
   function trace(plan: object, ...more: string[]) {
     const file = join(place.path, 'strace.txt')
     const args = [

@@ -18,7 +18,7 @@ export function reachableObjects(thread: Thread, cluster: object): Reached[] {
   const { program } = thread.process
   const reached: Reached[] = []
   const seen = new Set<object>()
-  const weakMaps: WeakMap<object, unknown>[] = []
+  const weakMaps: WeakMap<WeakKey, unknown>[] = []
   const add = (object: unknown, parent?: Reached, field = parent?.field ?? 'the cluster') => {
     if (typeof object !== 'object' || object === null || seen.has(object) || isProxy(object)) return
     seen.add(object)
