@@ -18,11 +18,12 @@ async function change(run, model, properties) {
 }
 
 export const changes = {
-  async changeQuorums(run, model) {
+  async changeQuorums(run, model, { properties }) {
     if (model.options.exact) return
     const quorums = run.choose.quorums()
     // The next run passes the model's options again, including the dw of a bucket that was exact.
-    await change(run, model, model.options.dw > quorums.w ? { ...quorums, dw: quorums.w } : quorums)
+    const dw = Math.max(model.options.dw ?? 0, run.plan.faults.includes('lowersDw') ? properties.dw : 0)
+    await change(run, model, dw > quorums.w ? { ...quorums, dw: quorums.w } : quorums)
   },
 
   async changeExactQuorums(run, model) {

@@ -17,6 +17,8 @@ const runMsMax = 180_000
 const fixedIn = {
   // An update or a transaction made an expiring key permanent.
   keptExpiry: '0.10.0',
+  // A w below the stored dw was refused, unless the call also lowered dw.
+  lowersDw: '0.10.0',
   // These changes were refused.
   changeExactQuorums: '0.10.0',
   changeExactDurability: '0.10.0',
