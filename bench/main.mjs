@@ -23,7 +23,7 @@ const names = [...files.keys()]
 
 const options = {}
 const given = []
-for (let args = process.argv.slice(2); args.length > 0; ) {
+for (let args = process.argv.slice(2); args.length > 0;) {
   const [first, ...rest] = args
   if (first.startsWith('--')) options[first.slice(2)] = rest.shift()
   else given.push(first)

@@ -62,7 +62,7 @@ const updateAmong = (keys) => ({
   ringspun: ({ bucket }, i) => bucket.update(keyOf(i % keys), incremented),
   lmdb: ({ db }, i) => updateInLmdb(db, keyOf(i % keys), incremented),
   async redis({ client }, i) {
-    for (const key = keyOf(i % keys); ; ) {
+    for (const key = keyOf(i % keys); ;) {
       const text = await client.get(key)
       if (await client.compareAndSet(key, text, stringify(incremented(parse(text))))) return
     }

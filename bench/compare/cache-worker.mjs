@@ -198,7 +198,7 @@ async function spend(call, keys) {
   const begun = ownMillis()
   let [i, spent] = [0, 0]
   while (i < keys.length && spent < spendMs) {
-    for (const portion = Math.min(i + 10_000, keys.length); i < portion; ) {
+    for (const portion = Math.min(i + 10_000, keys.length); i < portion;) {
       const answers = []
       for (const end = Math.min(i + inFlight, portion); i < end; i++) answers.push(call(keys[i]))
       if (answers[0] instanceof Promise) await Promise.all(answers)

@@ -120,7 +120,7 @@ async function openRedis(dir) {
   const idle = Array.from({ length: Math.max(...depths) }, () => redis.client.duplicate())
   const move = async (i) => {
     const [client, [from, to]] = [idle.pop(), pairOf(i)]
-    for (let replies = null; replies === null; ) {
+    for (let replies = null; replies === null;) {
       const [, [, [a, b]]] = await client.pipeline().watch(from, to).mget(from, to).exec()
       replies = await client
         .multi()

@@ -78,7 +78,7 @@ async function withWorkers(sides, firstCall, work) {
 /** V8's compiler threads count toward the CPU time, so a build that compiles later would look worse. */
 async function warmUp(workers, workload) {
   const costs = workers.map(() => [])
-  for (const until = performance.now() + warmUpMsMax; !costs.every(isWarm) && performance.now() < until; ) {
+  for (const until = performance.now() + warmUpMsMax; !costs.every(isWarm) && performance.now() < until;) {
     const slices = await Promise.all(workers.map((worker) => worker.call('measure', workload)))
     for (const [side, slice] of slices.entries()) costs[side].push(Object.values(slice)[0])
   }

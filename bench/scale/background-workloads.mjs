@@ -29,7 +29,7 @@ const total = (cluster, field) => cluster.status().nodes.reduce((sum, node) => s
 /** Waits until the nodes hold fewer objects in memory than before, and have deleted none for a second. */
 async function untilDeleted(cluster, before) {
   await until(() => total(cluster, 'objects') < before)
-  for (let last = before; total(cluster, 'objects') < last; ) {
+  for (let last = before; total(cluster, 'objects') < last;) {
     last = total(cluster, 'objects')
     await sleep(1_000)
   }

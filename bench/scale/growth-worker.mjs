@@ -241,7 +241,7 @@ const tasks = {
     await cluster.bucket('sessions', { ...latest, ttl: 30 * day }).put('brief', 1, { ttl: 100 })
     await until(async () => (await nodesOf(cluster)).some(({ reaped }) => reaped > 0))
     // Warming, compactions and the reaper's first round end within minutes. Endless reading does not.
-    for (let tries = 0; tries < 100 && (await costOf(() => sleep(3_000))).read > 50_000; ) tries++
+    for (let tries = 0; tries < 100 && (await costOf(() => sleep(3_000))).read > 50_000;) tries++
     const { read, micros, ms } = await costOf(() => sleep(1_000 * settings.idleSeconds))
     const resident = process.memoryUsage.rss() / 1e6
     await cluster.close()

@@ -17,7 +17,7 @@ parentPort.postMessage('ready')
 
 async function readAll() {
   let count = 0
-  for (let after = 'o'; after !== undefined; ) {
+  for (let after = 'o'; after !== undefined;) {
     const rows = await page(after)
     count += rows.length
     after = rows.length < pageRows ? undefined : rows.at(-1).row

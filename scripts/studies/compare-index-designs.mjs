@@ -20,7 +20,7 @@ const bytesWritten = () => Number(/wchar: (\d+)/.exec(readFileSync('/proc/self/i
 
 function lastNotAbove(length, isNotAbove) {
   let low = -1
-  for (let high = length - 1; low < high; ) {
+  for (let high = length - 1; low < high;) {
     const middle = (low + high + 1) >> 1
     if (isNotAbove(middle)) low = middle
     else high = middle - 1
@@ -52,7 +52,7 @@ const designs = {
       },
       async firstPage(store) {
         const loaded = []
-        for (let after = 'w'; after !== undefined; ) {
+        for (let after = 'w'; after !== undefined;) {
           const rows = await call(store, 'walk', after, 'y', 256)
           for (const { value } of rows) loaded.push(Buffer.from(value).toString('latin1').split('\n'))
           after = rows.at(-1)?.row

@@ -162,7 +162,7 @@ class Run {
     await this.redis.settle()
     await this.changeFor(500)
     await this.withoutChanges(() => this.replaceHost(this.pick([0, 1])))
-    for (const end = this.history.time + this.options.boundMs + 1_000; this.history.time < end; )
+    for (const end = this.history.time + this.options.boundMs + 1_000; this.history.time < end;)
       await pause(100)
     // The third host is not probed, because a command would tell its client about a failover.
     for (const { name, cache } of this.hosts.slice(0, 2)) {

@@ -61,7 +61,7 @@ interface Indexed {
 
 /** Skips from queue to queue, reading one entry of each. */
 async function* queueNames(bucket: Bucket<Indexed>, signal: AbortSignal): AsyncGenerator<string> {
-  for (let from = ''; ; ) {
+  for (let from = ''; ;) {
     const { entries } = await bucket.range({ index: 'places', from, limit: 1, signal })
     const name = entries[0]?.value?.queue
     if (name === undefined) return

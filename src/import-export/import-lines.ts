@@ -70,7 +70,7 @@ function open(cluster: ImportTarget, name: string, codec: 'auto' | 'bytes'): Clu
 /** Splits the body of a request into lines, without copying it to the heap. */
 export function splitLines(body: Buffer): Buffer[] {
   const lines: Buffer[] = []
-  for (let start = 0; start < body.length; ) {
+  for (let start = 0; start < body.length;) {
     if (lines.length === limits.batchKeysMax)
       throw new RingspunError('import-invalid', `a request may have at most ${limits.batchKeysMax} lines`)
     const lineFeed = body.indexOf(10, start)

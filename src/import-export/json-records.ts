@@ -20,8 +20,7 @@ import {
 
 /** The text of a record has no line breaks. */
 export type JsonRecord =
-  | { readonly place: string; readonly json: Buffer }
-  | { readonly place: string; readonly fault: string }
+  { readonly place: string; readonly json: Buffer } | { readonly place: string; readonly fault: string }
 
 const [lineFeed, carriageReturn] = [10, 13]
 /** Concatenated files have a byte order mark in front of each part. */

@@ -22,7 +22,7 @@ const flushMsMax: Millis = 5_000
 export async function awaitStandby(listener: HolderListener): Promise<void> {
   if (!listener.inviteAll()) return
   const isOver = () => listener.hasSuccessor() || !listener.isUsed
-  for (const until = now() + standbyMsMax; now() < until; )
+  for (const until = now() + standbyMsMax; now() < until;)
     if ((await pollUntil(isOver, checkEveryMs)) || !isSpawning(listener.folder)) return
 }
 

@@ -140,7 +140,7 @@ export class Output implements ReplyAccount {
 
   private writeChunk(): void {
     const pieces: Buffer[] = []
-    for (let room = chunkBytes; room > 0 && this.backlogBytes > 0; ) {
+    for (let room = chunkBytes; room > 0 && this.backlogBytes > 0;) {
       const next = this.backlog[this.backlogStart] as Buffer
       const piece = next.subarray(0, room)
       if (next.length > room) this.backlog[this.backlogStart] = next.subarray(room)

@@ -56,7 +56,7 @@ async function publish(file: number, part: string, path: string): Promise<void> 
 }
 
 async function writeAll(file: number, piece: Uint8Array, path: string): Promise<void> {
-  for (let at = 0; at < piece.length; ) {
+  for (let at = 0; at < piece.length;) {
     const { bytesWritten } = await writeTo(file, piece, at, piece.length - at, null).catch(
       (error: unknown) => {
         throw cannotWrite(path, error)

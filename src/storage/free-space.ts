@@ -68,7 +68,7 @@ export async function writeProbe(dir: string, bytes: number): Promise<void> {
   try {
     await unlink(path)
     const part = Buffer.alloc(Math.min(partBytes, bytes))
-    for (let written = 0; written < bytes; ) written += (await file.write(part)).bytesWritten
+    for (let written = 0; written < bytes;) written += (await file.write(part)).bytesWritten
     await file.datasync()
   } finally {
     await file.close()

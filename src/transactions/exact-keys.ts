@@ -111,7 +111,7 @@ export class ExactKeys {
     const { ports } = this
     const { n, r } = ports.quorumsOf(bucket)
     const list = { type: 'range', prefix: bucketPrefix(bucket), fields: [], isReverse: false, n, r } as const
-    for (let from = start; ; ) {
+    for (let from = start; ;) {
       const message = { ...list, from, to: start + end, limit: limits.listedKeysMax }
       const deadline = ports.now() + timeoutMs
       const { entries, isCut } = await this.retry(deadline, () => ports.range(message, deadline))

@@ -86,7 +86,7 @@ export class LockSearch {
       r: n,
     } as const
     const place = { prefix: ports.prefixOf(bucket), partition, begunAt, limit: limits.walkRowsMax }
-    for (let after: string | undefined = ''; after !== undefined; ) {
+    for (let after: string | undefined = ''; after !== undefined;) {
       const { rows, next } = await ports.scan({ ...scan, ...place, after }, ports.now() + timeoutMs)
       const locked = rows.filter(({ object }) => isLocked(object))
       await Promise.all(locked.map(({ key }) => resolver.readAfterWaiting(key, ports.now() + timeoutMs)))

@@ -41,8 +41,7 @@ export interface TransactionOutcome {
 }
 
 type Decision =
-  | { readonly result: 'committed'; readonly writes: Writes }
-  | { readonly result: 'read' | 'replayed' }
+  { readonly result: 'committed'; readonly writes: Writes } | { readonly result: 'read' | 'replayed' }
 
 const optimisticTries = 2
 /** Others wait at least this long for an attempt before they abort it, plus `holdMsPerKey` for each key. */
@@ -117,7 +116,7 @@ export class Transaction {
   private async tryUntilDone(): Promise<TransactionOutcome> {
     const { transactions, call, waitlist } = this
     let failure: RingspunError | undefined
-    for (let pauseMs = 2; ; ) {
+    for (let pauseMs = 2; ;) {
       this.isWriter ||= this.tries >= optimisticTries
       const isWanted = () => !this.isOver()
       const turn = this.isWriter ? waitlist?.waitUntilFirst(isWanted) : waitlist?.waitBriefly(isWanted)

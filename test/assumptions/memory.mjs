@@ -98,7 +98,7 @@ export const memoryChecks = [
         words[3] = 1
         for (let i = 0; i < 1_000_000; i++) Atomics.add(words, 0, 1)
         for (let i = 0; i < 300_000; i++)
-          for (let seen = words[1]; Atomics.compareExchange(words, 1, seen, seen + 1) !== seen; )
+          for (let seen = words[1]; Atomics.compareExchange(words, 1, seen, seen + 1) !== seen;)
             seen = words[1]
         const { stdout } = await other
         hold(words[0] === 2_000_000 && words[1] === 600_000, `the sums are ${words[0]} and ${words[1]}`)

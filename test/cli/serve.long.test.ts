@@ -200,7 +200,7 @@ describe('RS.FAULT', () => {
     }
     await expect(connection.say('RS.FAULT', 'KILL', '9')).rejects.toThrow('option-invalid')
     const until = performance.now() + 30_000
-    for (let i = 0; i < 100; ) {
+    for (let i = 0; i < 100;) {
       const value = await connection.say('GET', `k${i}`).catch(() => undefined)
       if (value === `v${i}`) i++
       expect(performance.now()).toBeLessThan(until)

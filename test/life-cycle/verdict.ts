@@ -17,16 +17,7 @@ import type { Row } from './rows/row.js'
  * - `last`: one at a time, after all others.
  */
 export type Wave =
-  | 'first'
-  | 'suspended'
-  | 'flying'
-  | 'closing'
-  | 'during'
-  | 'beside'
-  | 'aborted'
-  | 'timed'
-  | 'full'
-  | 'last'
+  'first' | 'suspended' | 'flying' | 'closing' | 'during' | 'beside' | 'aborted' | 'timed' | 'full' | 'last'
 
 export interface Call {
   readonly row: string

@@ -109,7 +109,7 @@ export async function killHolder(dir: string, signal: NodeJS.Signals = 'SIGKILL'
  */
 export function killHolderSync<T>(dir: string, poll: () => T | undefined): T {
   process.kill(holderOf(dir), 'SIGKILL')
-  for (const end = Date.now() + 30_000; Date.now() < end; ) {
+  for (const end = Date.now() + 30_000; Date.now() < end;) {
     const result = poll()
     if (result !== undefined) return result
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5)

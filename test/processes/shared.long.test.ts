@@ -84,7 +84,7 @@ test('bucket properties that one process sets apply in all processes', async () 
  * total number of loads.
  */
 async function loadAndKeep(member: Member, key: string): Promise<number> {
-  for (let last = 0, end = performance.now() + 30_000; performance.now() < end; ) {
+  for (let last = 0, end = performance.now() + 30_000; performance.now() < end;) {
     const { loads } = (await member.do('load', { key, calls: 1 })) as { loads: number }
     if (loads === last) return loads
     last = loads
@@ -151,7 +151,7 @@ test('a load that outlives the holder does not replace a value that was set in t
 
 /** Retries, because the last threads of a killed process may hold the lock a little longer. */
 async function openWhenFree(dir: string) {
-  for (const end = performance.now() + 30_000; performance.now() < end; ) {
+  for (const end = performance.now() + 30_000; performance.now() < end;) {
     try {
       return await openCluster({ dir })
     } catch (error) {

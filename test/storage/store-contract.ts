@@ -123,7 +123,7 @@ function itWalks(current: () => Store): void {
       all.map((row) => put(row, '')),
     )
     const seen: RowKey[] = []
-    for (let after = ''; ; ) {
+    for (let after = ''; ;) {
       const page = await walk(store, after, '\xff\xff', 2)
       seen.push(...page.map(({ row }) => row))
       if (page.length < 2) break
@@ -169,7 +169,7 @@ function itWalksBack(current: () => Store): void {
       ['ab', '=ab'],
     ])
     const seen: RowKey[] = []
-    for (let before = '\xff\xff'; ; ) {
+    for (let before = '\xff\xff'; ;) {
       const page = await walk(store, '', before, 2, true)
       seen.unshift(...page.map(({ row }) => row).reverse())
       if (page.length < 2) break

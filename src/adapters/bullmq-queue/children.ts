@@ -221,7 +221,7 @@ export async function linksOf(
 
 export async function removeLinks(family: Family): Promise<void> {
   // A link may move to a list that has been emptied already.
-  for (let isEmpty = false; !isEmpty; ) {
+  for (let isEmpty = false; !isEmpty;) {
     const keys = (await Promise.all(childStates.map((state) => linkKeys(family, state)))).flat()
     await inChunks(keys, (key) => family.queue.store.remove(key))
     isEmpty = keys.length === 0

@@ -103,7 +103,7 @@ async function addHeir(
   version: string,
 ): Promise<boolean> {
   const key = markerKey(queue, id)
-  for (let jobId = heir.id; ; ) {
+  for (let jobId = heir.id; ;) {
     const value = indexed(queue, { jobId, until, ttl }, true)
     const admission = { key, version, value, copies: 'job' } as const
     const stored = staged(queue, newJob(queue, { ...heir, id: jobId }), { admission })

@@ -46,7 +46,7 @@ export class JobLists {
   ): Promise<string[]> {
     const keys: string[] = []
     const part = { ...this.part(list, ranks), reverse, values: false, keyType: 'text' } as const
-    for (let place: object = { offset }; keys.length < limit; ) {
+    for (let place: object = { offset }; keys.length < limit;) {
       const most = Math.min(limit - keys.length, pageMax)
       const options = { ...part, ...place, limit: most }
       const { entries, cursor } = await this.store.persist(() => this.store.bucket.range(options))

@@ -70,7 +70,7 @@ async function rewrite(queue: JobQueue, stored: StoredJob, next: (head: LogHead)
   const { store, name } = queue
   const { born, job } = stored
   const key = headKey(queue, job.id)
-  for (let isWritten = false; !isWritten; ) {
+  for (let isWritten = false; !isWritten;) {
     const { value, version } = await store.inspect<LogHead>(key)
     if ((await store.read<StoredJob>(queue.jobKey(job.id)))?.born !== born) break
     const before = ownedBy(value, stored)

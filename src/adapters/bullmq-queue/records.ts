@@ -32,13 +32,7 @@ export const childStates = ['unprocessed', 'processed', 'ignored', 'failed', 'fo
 export type ChildState = (typeof childStates)[number]
 
 export type ListName =
-  | JobList
-  | Transition
-  | 'schedulers'
-  | 'flows'
-  | 'markers'
-  | `${ChildState}:${string}`
-  | `log:${string}`
+  JobList | Transition | 'schedulers' | 'flows' | 'markers' | `${ChildState}:${string}` | `log:${string}`
 
 /** A position in a list, which is ordered by `rank` and then by `turn`. */
 export interface Place {

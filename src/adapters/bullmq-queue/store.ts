@@ -184,7 +184,7 @@ export class JobStore {
     const { born } = value
     const stored = storable(value)
     return this.persist(async (isRepeated) => {
-      for (let how: object = { condition: isForRunningJob ? 'unchanged' : 'absent' }; ; ) {
+      for (let how: object = { condition: isForRunningJob ? 'unchanged' : 'absent' }; ;) {
         try {
           await this.bucket.put(key, stored, how)
           return true
@@ -202,7 +202,7 @@ export class JobStore {
 
   /** The keys that start with `prefix`, including those of tombstones. */
   async *keys(prefix: string): AsyncGenerator<string> {
-    for (let place = {}; ; ) {
+    for (let place = {}; ;) {
       const options = { prefix, values: false, keyType: 'text', limit: 1_000, ...place } as const
       const { entries, cursor } = await this.persist(() => this.bucket.range(options))
       for (const { key } of entries) yield key

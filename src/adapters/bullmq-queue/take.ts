@@ -163,7 +163,7 @@ export async function waitForWork(
   signal: AbortSignal,
 ): Promise<boolean> {
   const until = performance.now() + ms
-  for (let seen = newsSeen; ; ) {
+  for (let seen = newsSeen; ;) {
     if (seen === queue.news) {
       const left = until - performance.now()
       if (left <= 0 || !(await queue.work.sleep(left, signal))) return false
@@ -220,7 +220,7 @@ async function activate(
   const turn = store.turn()
   const isWaiting = (stored?: StoredJob): stored is StoredJob =>
     stored?.list === 'wait' || stored?.list === 'prioritized'
-  for (let verified: number | undefined; ; ) {
+  for (let verified: number | undefined; ;) {
     let found: StoredJob | undefined
     const taken = await store.change<StoredJob>(key, (stored) => {
       found = stored

@@ -142,7 +142,7 @@ async function showKeys(args: readonly string[]): Promise<number> {
   const found: Buffer[] = []
   const nested = new Set<string>()
   await connected(given, async (connection) => {
-    for (let cursor: string | undefined = ''; cursor !== undefined && found.length <= limit; ) {
+    for (let cursor: string | undefined = ''; cursor !== undefined && found.length <= limit;) {
       const page = (await connection.report('RS.KEYS', pathOf(name, given), prefix, cursor)) as KeyListPage
       for (const key of page.keys) found.push(Buffer.from(fromJson(key) as string))
       for (const namespace of page.namespaces) nested.add(`${name}/${namespace}`)

@@ -90,12 +90,7 @@ export interface RangePage<T, K extends keyof KeyTypes = 'bytes', Missing = unde
 export type IndexedValue = boolean | number | bigint | Date | string
 
 type Whole =
-  | IndexedValue
-  | null
-  | undefined
-  | Uint8Array
-  | readonly unknown[]
-  | ((...given: never) => unknown)
+  IndexedValue | null | undefined | Uint8Array | readonly unknown[] | ((...given: never) => unknown)
 
 /** The path of a field in `T`, such as `date` or `address.city`. Any string if `T` is unknown. */
 export type FieldOf<T, Depth extends readonly unknown[] = []> = unknown extends T

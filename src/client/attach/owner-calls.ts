@@ -74,8 +74,7 @@ interface CallPorts {
 }
 
 type State =
-  | { readonly type: 'sending' | 'held' | 'ended' }
-  | { readonly type: 'moved'; readonly next: OwnerCalls }
+  { readonly type: 'sending' | 'held' | 'ended' } | { readonly type: 'moved'; readonly next: OwnerCalls }
 
 export class OwnerCalls {
   private state: State = { type: 'sending' }

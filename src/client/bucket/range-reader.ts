@@ -71,7 +71,7 @@ export class RangeReader<T, K extends keyof KeyTypes> {
   /** Skips entries. Returns false if no entry can follow them. */
   async skip(count: number): Promise<boolean> {
     const { query } = this
-    for (let left = count; left > 0; ) {
+    for (let left = count; left > 0;) {
       const limit = Math.min(left, limits.listedKeysMax)
       const page = await this.certainPage(limit)
       if (page === undefined) {

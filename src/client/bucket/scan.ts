@@ -312,7 +312,7 @@ export async function* pagesWithRetries(
   timing: Timing,
   request: Omit<Scan, 'type' | 'after' | 'limit'>,
 ): AsyncGenerator<ScanResponse> {
-  for (let after: string | undefined = ''; after !== undefined; ) {
+  for (let after: string | undefined = ''; after !== undefined;) {
     const page = await readPageWithRetries(core, timing, {
       type: 'scan',
       ...request,

@@ -323,7 +323,7 @@ async function* bucketsIn(cluster: ClusterBase, partition: Partition): AsyncGene
     begunAt: now(),
   } as const
   let limit = 1
-  for (let after: string | undefined = ''; after !== undefined; ) {
+  for (let after: string | undefined = ''; after !== undefined;) {
     const page = await readPageWithRetries(cluster.core, threadTiming, { ...request, after, limit })
     const key: Key | undefined = page.rows[0]?.key
     if (key !== undefined) yield bucketOf(key)

@@ -134,7 +134,7 @@ export class ListView {
   lowerBound(piece: number, sought: string): number {
     const { words } = this
     let low = 0
-    for (let high = this.countOf(piece); low < high; ) {
+    for (let high = this.countOf(piece); low < high;) {
       const middle = (low + high) >>> 1
       if (this.compare(words[piece + pieceWord.slots + middle] as number, sought) < 0) low = middle + 1
       else high = middle
@@ -147,7 +147,7 @@ export class ListView {
     const { words } = this
     const directory = words[list + listWord.directory] as number
     let low = 0
-    for (let high = (words[list + listWord.pieces] as number) - 1; low < high; ) {
+    for (let high = (words[list + listWord.pieces] as number) - 1; low < high;) {
       const middle = (low + high + 1) >>> 1
       const order = this.compareBound(words[directory + middle] as number, sought)
       if (order < 0 || (order === 0 && !isBelow)) low = middle

@@ -36,10 +36,10 @@ const sharedBytesMax = 4096
 /** Decodes the keys into Buffers that do not refer to `list`. */
 export function keysIn(list: Uint8Array): Buffer[] {
   const keys: Buffer[] = []
-  for (let start = 0; start < list.length; ) {
+  for (let start = 0; start < list.length;) {
     const end = endOfGroup(list, start)
     const group = new Uint8Array(list.subarray(start, end))
-    for (let at = 0; at < group.length; ) {
+    for (let at = 0; at < group.length;) {
       const key = findKey(group, at)
       keys.push(viewOf(group, key.start, key.end))
       at = key.end
@@ -53,7 +53,7 @@ export function keysIn(list: Uint8Array): Buffer[] {
 export function textsIn(list: Uint8Array): string[] {
   const bytes = viewOf(list, 0, list.length)
   const texts: string[] = []
-  for (let at = 0; at < list.length; ) {
+  for (let at = 0; at < list.length;) {
     const { start, end } = findKey(list, at)
     texts.push(latin1Slice(bytes, start, end))
     at = end

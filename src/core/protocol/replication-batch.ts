@@ -97,7 +97,7 @@ export function eachResponse(
 ): void {
   const failure =
     batch.type === 'run-failed' ? ({ type: 'replicate-failed', code: batch.code } as const) : undefined
-  for (const reader = new Reader(batch.acknowledgements); reader.rest > 0; ) {
+  for (const reader = new Reader(batch.acknowledgements); reader.rest > 0;) {
     const partition = reader.u16()
     const request = reader.u32()
     const stored = readReplicated(reader)

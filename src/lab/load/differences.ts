@@ -9,12 +9,7 @@ import type { LoadReport, Outcome, Row } from './report.js'
 
 /** For an outcome, the metric is its median service time. For a miss, it excludes the origin's wait. */
 export type Metric =
-  | Outcome
-  | 'throughput'
-  | 'medianLatency'
-  | 'p99Latency'
-  | 'medianServiceTime'
-  | 'highestRate'
+  Outcome | 'throughput' | 'medianLatency' | 'p99Latency' | 'medianServiceTime' | 'highestRate'
 
 export interface Difference {
   readonly metric: Metric

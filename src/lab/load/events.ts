@@ -18,8 +18,7 @@ export type NodeAction =
 
 /** A fault of the holder process. A stall of 0 ms resumes the holder for the rest of the run. */
 export type HolderAction =
-  | { readonly type: 'kill-holder' | 'replace-holder' }
-  | { readonly type: 'stall-holder'; readonly ms: Millis }
+  { readonly type: 'kill-holder' | 'replace-holder' } | { readonly type: 'stall-holder'; readonly ms: Millis }
 
 export type Action = NodeAction | HolderAction
 

@@ -36,7 +36,7 @@ export function wrongList(node: SimNode, ring: Ring, held = heldBy(node, ring)):
 
 /** This must hold after every batch, because the node may crash at any time. */
 function wrongOnDisk(disk: MemoryStore, ring: Ring): string | undefined {
-  for (let id = 0; ; ) {
+  for (let id = 0; ;) {
     const { after, before } = listsAfter(id)
     const [header] = disk.rowsWithin(after, before)
     if (header === undefined) return undefined

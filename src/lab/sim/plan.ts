@@ -54,13 +54,7 @@ export const styles = [
 
 /** Some runs add `exact` to the other styles (`drawExact`). `merging` runs only on its own. */
 export type Style =
-  | (typeof styles)[number]
-  | 'exact'
-  | 'merging'
-  | 'application'
-  | 'counting'
-  | 'ranging'
-  | 'doomed'
+  (typeof styles)[number] | 'exact' | 'merging' | 'application' | 'counting' | 'ranging' | 'doomed'
 
 export interface SimOperation {
   readonly index: number

@@ -72,7 +72,7 @@ export class Ranging {
     const { world, outcomes } = this.sessions
     // With w = n, the read uses no more than r replicas, which could hide a stale one.
     const read = (message: Range) => world.shared.ranges.read(message, world.replicaCount, world.wall())
-    for (let message: Range | undefined = first; message !== undefined; ) {
+    for (let message: Range | undefined = first; message !== undefined;) {
       const page = read(message)
       if (typeof page !== 'object') return page
       outcomes.glances++

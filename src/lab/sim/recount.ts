@@ -30,7 +30,7 @@ export function objectsOf({ disk, dispatcher, storage }: SimNode): ReadonlyMap<K
   const visit = (key: Key, _hash: number, value: Uint8Array) => {
     if (!isHintKey(key)) objects.set(key, value)
   }
-  for (let cursor = storage?.memory.walk(0, 4096, visit) ?? 0; cursor !== 0; )
+  for (let cursor = storage?.memory.walk(0, 4096, visit) ?? 0; cursor !== 0;)
     cursor = storage?.memory.walk(cursor, 4096, visit) ?? 0
   return objects
 }

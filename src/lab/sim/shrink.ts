@@ -33,7 +33,7 @@ export function shrink(seed: number, given: PlanOptions = {}, run: RunOptions = 
   const left = (of: 'faults' | 'operations') => planOf(seed, options)[of].map(({ index }) => index)
   for (const of of ['faults', 'operations', 'faults'] as const) {
     const steps = reductions(left(of))
-    for (let step = steps.next(); !step.done; )
+    for (let step = steps.next(); !step.done;)
       step = steps.next(attempt({ ...options, [of]: new Set(step.value) }))
   }
   const last = Math.max(0, ...planOf(seed, options).operations.map(({ at }) => at))
@@ -48,7 +48,7 @@ export function shrink(seed: number, given: PlanOptions = {}, run: RunOptions = 
 export function* reductions(all: readonly number[]): Generator<readonly number[], void, boolean> {
   let left = all
   for (let size = Math.ceil(left.length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
-    for (let at = 0; at < left.length; ) {
+    for (let at = 0; at < left.length;) {
       const rest = [...left.slice(0, at), ...left.slice(at + size)]
       if (yield rest) left = rest
       else at += size
@@ -71,7 +71,7 @@ export function commandOf(seed: number, options: PlanOptions, program = 'ringspu
 export function rangesOf(indexes: ReadonlySet<number>): string {
   const sorted = [...indexes].sort((a, b) => a - b)
   const words: string[] = []
-  for (let at = 0; at < sorted.length; ) {
+  for (let at = 0; at < sorted.length;) {
     let end = at
     while (sorted[end + 1] === (sorted[end] as number) + 1) end++
     words.push(end === at ? `${sorted[at]}` : `${sorted[at]}-${sorted[end]}`)

@@ -41,7 +41,7 @@ export async function countStaleReads(task: StaleReadsTask): Promise<readonly Re
   const writes = new AcknowledgedWrites(task.writes)
   const reader = new StaleReader(cluster.bucket<number>(task.bucket), writes, task)
   writes.setReady()
-  for (let until = now() + pollMs; !reader.poll(); ) {
+  for (let until = now() + pollMs; !reader.poll();) {
     if (now() < until) await new Promise((resolve) => setImmediate(resolve))
     else {
       await sleep(threadClock, sleepMs)

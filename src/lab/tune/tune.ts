@@ -82,7 +82,7 @@ export async function decide(
   }: Pick<TuneOptions, 'wishes' | 'extraMsMax' | 'onUndecided'>,
 ): Promise<Pick<TuneReport, 'matrix' | 'choice'>> {
   const staleAfterMs = withTime(readAfterMs, targets.stale?.afterMs)
-  for (const until = now() + extraMsMax; ; ) {
+  for (const until = now() + extraMsMax; ;) {
     const matrix = samples.matrix(staleAfterMs)
     const choice = choose(matrix, targets)
     // A setting whose latency equals the target stays undecided, and must not use up the time of the others.

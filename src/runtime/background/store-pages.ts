@@ -44,7 +44,7 @@ export function listRows(
   const list = new PageList(form, prefix.indexOf('\0') + 1)
   const located: Located = { bytes: new Uint8Array(0), start: 0, end: 0 }
   let last: string | undefined
-  for (let at = 0, newerAt = 0; at < rows.length || newerAt < newer.length; ) {
+  for (let at = 0, newerAt = 0; at < rows.length || newerAt < newer.length;) {
     if (list.count >= limit || list.bytes >= limits.walkBytesMax) return list.page(last)
     const row = rows[at]
     const stored = row && keyOfRow(row.row)

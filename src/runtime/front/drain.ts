@@ -101,7 +101,7 @@ export class FrontDrain {
   }
 
   private drainSlice(ring: Ring): void {
-    for (let share = 0; this.left > 0 && share < 1; )
+    for (let share = 0; this.left > 0 && share < 1;)
       share += this.drainSlot(((this.pass[--this.left] as number) % slotRange) | 0, ring)
   }
 

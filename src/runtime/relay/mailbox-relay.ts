@@ -75,7 +75,7 @@ export class MailboxRelay {
   /** Applies a message from the other process, and calls back for each node whose mailbox has new frames. */
   receive(message: Uint8Array, hasFrames: (node: NodeId) => void): void {
     const bytes = Buffer.from(message.buffer, message.byteOffset, message.byteLength)
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const word = bytes.readUInt32LE(at)
       const position = bytes.readInt32LE(at + 4)
       const length = bytes.readUInt32LE(at + 8)
@@ -100,7 +100,7 @@ export class MailboxRelay {
 export function sectionsOf(message: Uint8Array): Buffer[] {
   const bytes = Buffer.from(message.buffer, message.byteOffset, message.byteLength)
   const sections: Buffer[] = []
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const start = at + headerBytes
     at = start + bytes.readUInt32LE(at + 8)
     if (at > start) sections.push(bytes.subarray(start, at))

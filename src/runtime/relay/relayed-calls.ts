@@ -225,7 +225,7 @@ export class CallServer {
     const leases: Lease[] = []
     results.shrink(2 * resultBytesMax)
     results.u8(1)
-    for (const reader = new Reader(batch); reader.rest > 0; ) {
+    for (const reader = new Reader(batch); reader.rest > 0;) {
       const call = readCall(reader)
       const number = ++this.lastReceived
       const result = call.type === 'read' && results.length >= resultBytesMax ? batchFull : run(call)

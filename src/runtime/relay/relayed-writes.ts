@@ -32,7 +32,7 @@ export function isWrite(message: Message): boolean {
 }
 
 function hasWriteFrame(frames: Buffer): boolean {
-  for (let at = 0; at < frames.length; ) {
+  for (let at = 0; at < frames.length;) {
     const length = frames.readInt32LE(at)
     // Only a message with a large value is sent in pieces.
     if ((length & pieceFlag) !== 0) return true
@@ -44,6 +44,6 @@ function hasWriteFrame(frames: Buffer): boolean {
 }
 
 function hasWriteCall(batch: Uint8Array): boolean {
-  for (const reader = new Reader(batch); reader.rest > 0; ) if (readCall(reader).type !== 'read') return true
+  for (const reader = new Reader(batch); reader.rest > 0;) if (readCall(reader).type !== 'read') return true
   return false
 }

@@ -71,7 +71,7 @@ export class MailboxReader {
     const from = producer & 0xffff
     const wanted = from | (mine << 16)
     let delivered = 0
-    for (let at = 0; at < taken; ) {
+    for (let at = 0; at < taken;) {
       const word = int32At(bytes, at)
       const startCounts = int32At(bytes, at + 4)
       const start = at + frameHeader

@@ -51,7 +51,7 @@ export class DamagedRows {
     await new Promise((resolve) => setImmediate(resolve))
     this.options.onProgress?.(0)
     const page: Row[] = []
-    for (let bytes = 0; page.length < pageRows && bytes < pageBytes; ) {
+    for (let bytes = 0; page.length < pageRows && bytes < pageBytes;) {
       const next = this.rows.next()
       if (next.done) break
       page.push(next.value)

@@ -34,7 +34,7 @@ async function readPages(
   const draft = session.draftReply(args)
   let keptBytes = 0
   try {
-    for (let at = 1; at < args.length && !batches.isOutdated(); ) {
+    for (let at = 1; at < args.length && !batches.isOutdated();) {
       if (draft.isAbandoned()) throw new CommandError('ERR the connection is closed')
       const inMemory = batches.mayHaveLocks ? undefined : bucket.getSync(args[at] as Buffer)
       if (inMemory !== undefined) {

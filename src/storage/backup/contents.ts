@@ -88,7 +88,7 @@ export interface BackupRow {
 
 /** Yields the rows of a decompressed frame one at a time, because a small file can hold millions of them. */
 export function* rowsIn(bytes: Uint8Array): Generator<BackupRow> {
-  for (const reader = new Reader(bytes); reader.rest > 0; ) yield readRow(reader)
+  for (const reader = new Reader(bytes); reader.rest > 0;) yield readRow(reader)
 }
 
 function readRow(reader: Reader): BackupRow {

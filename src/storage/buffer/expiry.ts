@@ -39,7 +39,7 @@ export function scanSegment(entries: LiveEntries, segment: number, drops: boolea
   const end = arena.endUnit(segment)
   const isExtent = arena.isExtent(segment)
   binUnits.fill(0)
-  for (let unit = arena.firstUnit(segment); unit < end && arena.liveIn(segment) > 0; ) {
+  for (let unit = arena.firstUnit(segment); unit < end && arena.liveIn(segment) > 0;) {
     const units = entries.units(unit)
     assert(unit + units <= end, 'entries follow each other to the end of what is used')
     let expiresAt = entries.endOf(unit)

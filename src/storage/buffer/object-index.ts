@@ -277,7 +277,7 @@ export class ObjectIndex {
   /** Visits the occupied slots, a limited range at a time. Returns the next cursor, or 0 at the end. */
   walk(cursor: number, placesMax: number, visit: (slot: number, unit: number) => void): number {
     let slot = this.slotAt(cursor)
-    for (const end = Math.max(0, slot - placesMax); slot > end; ) {
+    for (const end = Math.max(0, slot - placesMax); slot > end;) {
       const unit = this.unit(--slot)
       if (unit !== 0) visit(slot, unit)
     }

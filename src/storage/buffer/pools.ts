@@ -109,7 +109,7 @@ export class Pools {
     const { words, bytes } = this
     let pool = this.named(name)
     const isNew = pool === 0
-    for (pool ||= 1; isNew && pool < this.stored && words[recordOf(pool)] !== 0; ) pool++
+    for (pool ||= 1; isNew && pool < this.stored && words[recordOf(pool)] !== 0;) pool++
     if (pool === this.stored) return false
     const record = recordOf(pool)
     words[record + poolWord.limitUnits] = Math.floor(limitBytes / 8)

@@ -46,7 +46,7 @@ export class Prefetcher {
       const memory = memories[i] as Int32Array
       const hash = hashes[i] as number
       let word = words[i] as number
-      for (const end = word + 2 * placesMax; word < end && memory[word] !== hash; ) word += 2
+      for (const end = word + 2 * placesMax; word < end && memory[word] !== hash;) word += 2
       const entry = (memory[word + 1] as number) << 1
       words[i] = entry >= 0 && entry < memory.length - lastWord ? entry : 0
     }

@@ -221,7 +221,7 @@ function moveSurvivors(entries: LiveEntries, segment: number, survivors: Survivo
   // Used entries survive up to three quarters of the segment, so that every segment yields something.
   let allowance = (arena.segmentUnits * 3) >>> 2
   const start = arena.firstUnit(segment) + (arena.trimmed[segment] as number)
-  for (let unit = start; unit < end && arena.liveIn(segment) > 0; ) {
+  for (let unit = start; unit < end && arena.liveIn(segment) > 0;) {
     const units = entries.units(unit)
     assert(unit + units <= end, 'entries follow each other to the end of what is used')
     const slot = index.findUnit(words[unit * 2 + entryWord.hash] as number, unit)

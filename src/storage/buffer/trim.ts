@@ -137,7 +137,7 @@ class Trimming {
     if (overdue.size > 0 || (entries.state(first) & entryState.flushing) !== 0) return
     const end = arena.endUnit(segment)
     let excess = 2 * (pools.excess(pool) + wanted)
-    for (let unit = first; unit < end && excess > 0 && overdue.size < overdueMax; ) {
+    for (let unit = first; unit < end && excess > 0 && overdue.size < overdueMax;) {
       const units = entries.units(unit)
       const hash = words[unit * 2 + entryWord.hash] as number
       const isAlive = index.findUnit(hash, unit) >= 0

@@ -122,7 +122,7 @@ export class StoreFile {
 
   read(at = 0, length = this.size): Buffer {
     const bytes = Buffer.allocUnsafe(Math.max(0, Math.min(length, this.size - at)))
-    for (let filled = 0; filled < bytes.length; ) filled += this.fill(bytes, filled, at + filled)
+    for (let filled = 0; filled < bytes.length;) filled += this.fill(bytes, filled, at + filled)
     return bytes
   }
 

@@ -78,6 +78,6 @@ export function carveObjects(
     found(row, start, length)
     return start + length
   }
-  for (let at = bytes.indexOf(putTag); at >= 0; )
+  for (let at = bytes.indexOf(putTag); at >= 0;)
     at = bytes.indexOf(putTag, carve(at, false) ?? carve(at, true) ?? at + 1)
 }

@@ -50,7 +50,7 @@ export class SortedChanges {
 
   /** Yields one combined change per row, in order. */
   *within(range: Range): Generator<RowChange> {
-    for (let { from } = range; from < range.to; ) {
+    for (let { from } = range; from < range.to;) {
       if (this.last === undefined || from < this.last.from || from >= this.last.to)
         this.last = this.load(from)
       const { rows, changes, to } = this.last

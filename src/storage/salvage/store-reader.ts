@@ -68,7 +68,7 @@ function* inspectEngine(inspection: Inspection): Steps<Contents> {
 }
 
 async function complete<Result>(steps: Steps<Result>, { onProgress }: ReaderOptions): Promise<Result> {
-  for (let bytes = 0; ; ) {
+  for (let bytes = 0; ;) {
     const step = steps.next()
     if (!step.done) bytes += step.value
     if (!step.done && bytes < bytesPerTurn) continue

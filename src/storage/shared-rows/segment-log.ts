@@ -48,7 +48,7 @@ export class SegmentLog {
   }
 
   append(bytes: Uint8Array): void {
-    for (let done = 0; done < bytes.length; ) {
+    for (let done = 0; done < bytes.length;) {
       const offset = this.head % segmentBytes
       const length = Math.min(bytes.length - done, segmentBytes - offset)
       const segment = this.used.get(numberAt(this.head)) ?? this.extend()
@@ -73,7 +73,7 @@ export class SegmentLog {
 
   /** Copies the bytes at `position` into `target`, and returns `target`. */
   read(position: number, target: Buffer): Buffer {
-    for (let done = 0; done < target.length; ) {
+    for (let done = 0; done < target.length;) {
       const segment = this.used.get(numberAt(position + done)) as Buffer
       done += segment.copy(target, done, numberBytes + ((position + done) % segmentBytes))
     }

@@ -32,7 +32,7 @@ export class SharedStore implements Store {
     private readonly log: SegmentLog,
     private readonly schedule: (task: () => void) => void,
   ) {
-    for (let position = log.tail; position < log.head; ) {
+    for (let position = log.tail; position < log.head;) {
       const { row, valueBytes } = this.recordAt(position)
       this.index(row, position, valueBytes)
       position += recordBytes(row, valueBytes)

@@ -37,7 +37,7 @@ export class Vacuum implements Compactor {
   async compact(run: CompactionRun): Promise<boolean> {
     if (!(await reportsDiskSpace(this.dir, 0))) return false
     // The loop also ends if a tool has turned `auto_vacuum` off.
-    for (let before = Number.POSITIVE_INFINITY; this.bytesOf('page_count') < before; ) {
+    for (let before = Number.POSITIVE_INFINITY; this.bytesOf('page_count') < before;) {
       if (!run.mayContinue()) return false
       before = this.bytesOf('page_count')
       await run.commit(noChange, 'os')

@@ -134,7 +134,7 @@ class World {
   }
 
   async runUntil(isOver: () => boolean, ms: number): Promise<boolean> {
-    for (const end = Date.now() + ms; Date.now() < end && this.ledger.violations.length === 0; ) {
+    for (const end = Date.now() + ms; Date.now() < end && this.ledger.violations.length === 0;) {
       if (isOver()) return true
       await vi.advanceTimersByTimeAsync(250)
     }

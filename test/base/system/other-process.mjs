@@ -19,7 +19,7 @@ const orders = {
     const words = wordsOf(name)
     for (let i = 0; i < times; i++) Atomics.add(words, 0, 1)
     for (let i = 0; i < times; i++) {
-      for (let seen = words[1]; Atomics.compareExchange(words, 1, seen, seen + 1) !== seen; ) seen = words[1]
+      for (let seen = words[1]; Atomics.compareExchange(words, 1, seen, seen + 1) !== seen;) seen = words[1]
     }
   },
   /**

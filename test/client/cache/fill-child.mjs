@@ -7,7 +7,7 @@ const entries = 1_000_000
 const cluster = await Cluster.open({ nodes: 3, log: () => {} })
 const cache = cluster.cache('articles', { memory: 64 * 1024 * 1024, ttl: 86_400_000 })
 const seen = []
-for (let i = 0; i < entries; ) {
+for (let i = 0; i < entries;) {
   const sets = []
   for (let j = 0; j < 500; j++, i++) sets.push(cache.set(`article ${i}`, `text ${i} `.padEnd(100, 'x')))
   await Promise.all(sets)

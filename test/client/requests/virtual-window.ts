@@ -92,7 +92,7 @@ export function start({ exemptions = 0 } = {}) {
   const answerAfter = (ms) => answer(({ sentAt }) => sentAt <= state.now - ms)
   /** Advances the time in steps of 10 ms, with the window's ticks. */
   const pass = (ms, eachStep = () => {}) => {
-    for (const end = state.now + ms; state.now < end; ) {
+    for (const end = state.now + ms; state.now < end;) {
       state.now += 10
       eachStep()
       if (state.now % 100 !== 0) continue

@@ -83,7 +83,7 @@ describe('a listing from memory', () => {
           const everLive = new Set(live)
           const found: string[] = []
           for (const partition of [0, 1]) {
-            for (let after: string | undefined = ''; after !== undefined; ) {
+            for (let after: string | undefined = ''; after !== undefined;) {
               const { keys, count, next } = page(partition, prefix, after, limit)
               const some = keysIn(keys as Uint8Array).map((key) => `one\0${key.toString('latin1')}`)
               expect(some.length).toBe(count)

@@ -335,7 +335,7 @@ describe('a page of a listing from the store', () => {
           if (unflushed !== 'none') remember(`a\0${name}`, bytes(unflushed), 'unflushed')
         }
         const found: string[] = []
-        for (let after: string | undefined = ''; after !== undefined; ) {
+        for (let after: string | undefined = ''; after !== undefined;) {
           ask({ prefix: 'a\0', after, limit, form: 'keys' })
           if (changes) trees.update(hash, undefined, bytesOf(`after ${after}`), 0)
           disk.walks.shift()?.end()

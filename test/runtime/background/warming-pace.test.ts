@@ -98,7 +98,7 @@ describe('the warming of a large store', () => {
   function list(partitions: readonly number[]): void {
     const scan = { type: 'scan', form: 'keys', prefix: internalKey(''), limit: 1_000, n: 1, r: 1 }
     for (const partition of partitions)
-      for (let after = ''; after !== undefined; )
+      for (let after = ''; after !== undefined;)
         after = answerOf(world, world.client.send({ ...scan, partition, after, begunAt: 0 })).next
   }
 

@@ -130,7 +130,7 @@ class Comparison {
   /** Delivers all remaining messages, and compares mailbox and model. */
   end(): void {
     const { model, writer, reader } = this
-    for (let isClear = false; !isClear; ) {
+    for (let isClear = false; !isClear;) {
       isClear = writer.flush()
       expect(isClear).toBe(model.flush())
       this.run({ type: 'publish' })

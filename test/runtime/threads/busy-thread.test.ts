@@ -29,7 +29,7 @@ test('a thread that does not yield sends heartbeats between its turns, but not a
   const beat = vi.fn()
   const timer = new HeartbeatTimer({ isIdle: false }, beat)
   onTestFinished(() => timer.stop())
-  for (const until = now() + 110; now() < until; );
+  for (const until = now() + 110; now() < until;);
   timer.betweenTurns()
   timer.betweenTurns()
   expect(beat).toHaveBeenCalledOnce()

@@ -88,7 +88,7 @@ describe('between threads', () => {
       const echo = pair.startEcho(1)
       const random = seededRandom(2)
       let received = 0
-      for (let sent = 0; sent < 50_000; ) {
+      for (let sent = 0; sent < 50_000;) {
         // Usually send one message, so that both threads sleep between messages. Sometimes send several, to
         // race with a thread that is falling asleep.
         for (let i = randomBelow(random, 20) === 0 ? 3 : 1; i > 0; i--, sent++) {

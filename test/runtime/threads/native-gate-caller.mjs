@@ -17,7 +17,7 @@ function call() {
   Atomics.add(counts, 0, 1)
   // A long call lasts until `callMs` after the test has started to shut the gate, however late that is.
   while (callMs > 0 && Atomics.load(word, 0) === beforeShut) Atomics.wait(word, 0, beforeShut, 1)
-  for (const until = performance.now() + callMs; performance.now() < until; );
+  for (const until = performance.now() + callMs; performance.now() < until;);
   Atomics.add(counts, 1, 1)
   gate.leave()
   setImmediate(call)

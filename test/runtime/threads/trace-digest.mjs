@@ -54,7 +54,7 @@ export function digestOf({ host: { engine, ...dispatcher }, memory, trees }) {
 function objectsOf(memory) {
   const objects = new Map()
   const take = (key, hash, value) => objects.set(key, `${hash} ${value.length} ${crc32(value)}`)
-  for (let at = memory.walk(0, places, take); at !== 0; ) at = memory.walk(at, places, take)
+  for (let at = memory.walk(0, places, take); at !== 0;) at = memory.walk(at, places, take)
   const unflushed = []
   memory.eachUnflushed((key) => unflushed.push(key))
   const rows = [...objects].sort(([a], [b]) => (a < b ? -1 : 1))

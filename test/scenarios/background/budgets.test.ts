@@ -71,7 +71,7 @@ function filledWorld(options: Partial<WorldOptions> = {}): { world: World; read:
 function expectPaced(world: World, count: Count, rowsPerSlice: number, isDone: () => boolean): void {
   const slices = (slicesMin * windowMs) / 1000
   let most = 0
-  for (const end = world.now() + 60_000; !isDone() && world.now() < end; ) {
+  for (const end = world.now() + 60_000; !isDone() && world.now() < end;) {
     const before = allNodes(world).map(count)
     world.pass(windowMs)
     most = Math.max(most, ...allNodes(world).map((node, at) => count(node) - (before[at] as number)))

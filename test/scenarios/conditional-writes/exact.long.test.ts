@@ -36,7 +36,7 @@ it('four Redis clients sell a stock of 1,000, and no more, while nodes die and s
   let unknown = 0
   const sell = async (redis: Redis): Promise<number> => {
     let sold = 0
-    for (let failures = 0; failures < 1_000; ) {
+    for (let failures = 0; failures < 1_000;) {
       try {
         const left = await redis.call('RS.INCRBY', 'shop', 'stock', '-1', 'MIN', '0')
         if (left === null) return sold

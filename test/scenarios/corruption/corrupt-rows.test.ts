@@ -195,7 +195,7 @@ describe('a listing over corrupt rows', () => {
   function listed(world: World, r: number): readonly string[] | string {
     const found: string[] = []
     const about = { partition: 0, prefix: internalKey(''), limit: 4, begunAt: world.now() }
-    for (let after: string | undefined = ''; after !== undefined; ) {
+    for (let after: string | undefined = ''; after !== undefined;) {
       const response = answerOf(world, world.client.scan({ ...about, after, conflicts: 'siblings', r }))
       if (response.type !== 'scan-answered') return 'code' in response ? response.code : response.type
       found.push(...response.rows.map(({ key }) => key.slice(internalKey('').length)))

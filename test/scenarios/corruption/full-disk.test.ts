@@ -246,7 +246,7 @@ function strictListing(world: World, n: number, r: number): string[] {
     r,
   } as const
   for (let partition = 0; partition < world.ring.partitions; partition++) {
-    for (let after: string | undefined = ''; after !== undefined; ) {
+    for (let after: string | undefined = ''; after !== undefined;) {
       const page = answerOf(world, world.client.scan({ ...query, partition, after }))
       if (page.type !== 'scan-answered') return expect.fail(JSON.stringify(page))
       found.push(...page.rows.map(({ key }) => keyOf(key)))

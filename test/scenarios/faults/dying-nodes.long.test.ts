@@ -59,7 +59,7 @@ test('a client that retries refused puts without a pause does not keep the nodes
   cluster.machine.kill(1)
   cluster.machine.kill(2)
   let refusals = 0
-  for (let done = false; !done; ) {
+  for (let done = false; !done;) {
     try {
       await bucket.put('k', 1, { w: 3 })
       done = true

@@ -73,7 +73,7 @@ describe('hints whose delivery is paused', () => {
     } as const
     let count = 0
     for (const partition of [0, 1]) {
-      for (let after: string | undefined = ''; after !== undefined; ) {
+      for (let after: string | undefined = ''; after !== undefined;) {
         const page = answerOf(world, world.client.scan({ ...query, partition, after }))
         if (page.type !== 'scan-answered') return expect.fail(JSON.stringify(page))
         count += page.count

@@ -20,7 +20,7 @@ function walk(world: World, since: Timestamp, between: () => void): string[] {
   for (let partition = 0; partition < world.ring.partitions; partition++) {
     const begunAt = world.now()
     let after: string | undefined = ''
-    for (let tries = 0; after !== undefined; ) {
+    for (let tries = 0; after !== undefined;) {
       between()
       const answer = answerOf(
         world,

@@ -169,7 +169,7 @@ test.each(some([1, 2], 1))('reads find every key while the indexes of the nodes 
   const options = { r }
   let written = 0
   let read = 0
-  for (let size = 200; written < 60_000; ) {
+  for (let size = 200; written < 60_000;) {
     const next = Array.from({ length: size }, (_, at): [string, number] => [`k${written + at}`, written + at])
     let isWritten = false
     const writing = bucket.putMany(next, { w: 3 }).then(() => {

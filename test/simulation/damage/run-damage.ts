@@ -130,7 +130,7 @@ class DamageRun {
   /** Reads all keys until that reveals no more damage. */
   finishRepair(): void {
     const { world, data } = this
-    for (let known = -1; known < world.repairs.setAside.size || !world.repairs.isIdle; ) {
+    for (let known = -1; known < world.repairs.setAside.size || !world.repairs.isIdle;) {
       if (!world.runUntil(() => world.repairs.isIdle && world.whole, repairMsMax))
         return this.oracle.report('the repair does not finish', 'a node has not caught up')
       known = world.repairs.setAside.size

@@ -71,7 +71,7 @@ async function crowd({ key, calls, valueBytes }: Operation, client: Client, cont
   const choices = [...new Set(workload.actions)]
   const gapMs = pick(random, [0, 0.5, 5])
   const stopAt = thread.system.now + plan.stormMs
-  for (let left = calls; left > 0 && isOpen(client) && thread.system.now < stopAt; ) {
+  for (let left = calls; left > 0 && isOpen(client) && thread.system.now < stopAt;) {
     const length = Math.min(left, pick(random, [1, 1, 2, 4]))
     left -= length
     await Promise.all(Array.from({ length }, () => pick(random, choices)(step)))

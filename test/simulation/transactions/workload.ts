@@ -390,7 +390,7 @@ async function storedRows(
   const { n, r } = client.quorumsOf()
   const scan = { type: 'scan', form: 'objects', conflicts: 'last-write-wins', isStrict: true, n, r } as const
   const begunAt = client.now()
-  for (let after: string | undefined = ''; after !== undefined; ) {
+  for (let after: string | undefined = ''; after !== undefined;) {
     const message: Scan = { ...scan, prefix, partition, after, begunAt, limit: limits.walkRowsMax }
     const deadline = client.now() + pageTimeoutMs
     const page = await keys.retry(deadline, () => client.scan(message, deadline))

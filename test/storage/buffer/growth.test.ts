@@ -159,7 +159,7 @@ test('the hashes of all keys with a prefix are found despite concurrent puts and
   for (let number = 0; number < 4_000; number++) put(number)
   const found = new HashList()
   let next = 4_000
-  for (let cursor = 0; ; ) {
+  for (let cursor = 0; ;) {
     cursor = buffer.findKeys(cursor, Buffer.from('b\x00000'), found)
     if (cursor === 0) break
     for (let i = 0; i < 300 && next < 12_000; i++) put(next++)

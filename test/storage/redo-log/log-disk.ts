@@ -81,7 +81,7 @@ function over(file: Buffer, bytes: Uint8Array, at: number): Buffer {
 /** Splits a write at sector boundaries. The returned bounds are relative to the write. */
 function sectorsOf(at: number, length: number): [number, number][] {
   const parts: [number, number][] = []
-  for (let start = 0; start < length; ) {
+  for (let start = 0; start < length;) {
     const end = Math.min(length, start + sectorBytes - ((at + start) % sectorBytes))
     parts.push([start, end])
     start = end

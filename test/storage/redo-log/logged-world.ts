@@ -248,14 +248,14 @@ export class LoggedWorld {
   /** Returns all rows. Checks that forward walks, backward walks and point reads agree. */
   async rows(page = 3): Promise<Map<RowKey, string>> {
     const found = new Map<RowKey, string>()
-    for (let after = ''; ; ) {
+    for (let after = ''; ;) {
       const rows = (await this.until(walk(this.store, after, '\xff\xff', page))) as readonly Row[]
       for (const { row, value } of rows) found.set(row, text(value) as string)
       if (rows.length < page) break
       after = rows.at(-1)?.row as RowKey
     }
     const back: string[] = []
-    for (let before = '\xff\xff'; ; ) {
+    for (let before = '\xff\xff'; ;) {
       const rows = (await this.until(walk(this.store, '', before, page, true))) as readonly Row[]
       for (const { row, value } of rows) back.unshift(`${row}=${text(value)}`)
       if (rows.length < page) break

@@ -101,7 +101,7 @@ export async function whenRoom(front: FrontClient, node: NodeId, write: WaitingW
 /** Polls until the queue is empty, because a node wakes no thread when it has drained. */
 async function serve(front: FrontClient, node: NodeId, queue: Set<Waiter>): Promise<void> {
   const watch = new NodeWatch(front, node)
-  for (let servedAt = pauses.runningTime(now()), isFull = true; queue.size > 0; ) {
+  for (let servedAt = pauses.runningTime(now()), isFull = true; queue.size > 0;) {
     await (isFull ? sleep(threadClock, pollMs) : pace.nextTurn())
     const isStuck = watch.isStuck() && !front.isReadOnly
     const runningAt = pauses.runningTime(now())

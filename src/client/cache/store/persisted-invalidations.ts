@@ -75,7 +75,7 @@ export class PersistedInvalidations {
     const options = { dw: 1, [stepOf]: deadline }
     await Promise.all(
       slots.map(async (slot) => {
-        for (let kept: Buffer | undefined; ; ) {
+        for (let kept: Buffer | undefined; ;) {
           const row = this.invalidations.row(slot)
           if (kept?.equals(row) === true) return
           await this.core.current.requests.continueCall(() =>

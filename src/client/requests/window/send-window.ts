@@ -222,7 +222,7 @@ export class SendWindow<R extends WindowedRequest> {
   /** Sends the waiting requests for which there is room. It also runs soon after every `leave`. */
   sendWaiting(): void {
     const at = this.ports.now()
-    for (let lanes = [...this.turns]; lanes.length > 0; ) {
+    for (let lanes = [...this.turns]; lanes.length > 0;) {
       const share = Math.max(1, (this.limit.requests - this.sent + this.stalledSent) / lanes.length)
       lanes = lanes.filter((lane) => this.takeTurn(lane, share, at))
     }
@@ -265,7 +265,7 @@ export class SendWindow<R extends WindowedRequest> {
       if (isSilent(lane) && this.answeredUpTo > lane.progressAt) this.setStalled(lane, true)
       for (let place = lane.sent.first; place !== undefined; place = place.next)
         place.request.deadline.advance(lane.movedAt)
-      for (let place = lane.waiting.first; place !== undefined; ) {
+      for (let place = lane.waiting.first; place !== undefined;) {
         const { next } = place
         place.request.deadline.advance(lane.movedAt)
         if (at >= place.safeUntil && lane.hasWaitedTooLong(place, at, runningAt)) this.shed(place)

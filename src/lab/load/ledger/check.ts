@@ -126,7 +126,7 @@ async function findPersistent(parts: ReadBack, keys: readonly string[], judge: J
   const get = readOf(connection)
   const getFromAll: Read = (key) => connection.getFromAll?.(key) ?? get(key)
   let faults = await findOnce(get, keys, judge)
-  for (const until = now() + connection.guarantees.settleMs; now() < until; ) {
+  for (const until = now() + connection.guarantees.settleMs; now() < until;) {
     const suspects = faults.filter((fault) => maySettle(parts, fault)).map(({ key }) => key)
     if (suspects.length === 0) break
     await sleep(threadClock, pauseMs)

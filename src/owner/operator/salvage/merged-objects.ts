@@ -69,7 +69,7 @@ function isReplaced({ store, storedAs, value }: Copy, copies: readonly Copy[]): 
 
 /** Yields the range of each owner that has hints. Within it, the hints are in the order of their objects. */
 function* hintRanges({ reader }: ClosedStore): Generator<Bounds> {
-  for (let { after } = allHintBounds; ; ) {
+  for (let { after } = allHintBounds; ;) {
     const [first] = reader.rows({ ...allHintBounds, after })
     if (first === undefined) return
     const bounds = hintBounds(first.row.charCodeAt(1))

@@ -76,7 +76,7 @@ function isTorn(file: StoreFile, at: number): boolean {
 function* intactFragments(file: StoreFile) {
   for (let start = 0; start < file.size; start += blockBytes) {
     const block = file.read(start, blockBytes)
-    for (let at = 0; at + headerBytes <= block.length; ) {
+    for (let at = 0; at + headerBytes <= block.length;) {
       const type = block[at + typeAt] as number
       const end = at + headerBytes + block.readUInt16LE(at + lengthAt)
       if (end <= block.length && fits(type, at, end) && block.readUInt32LE(at) === sumOf(block, at, end)) {

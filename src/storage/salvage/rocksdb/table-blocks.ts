@@ -52,8 +52,7 @@ export function readEntries(
     entry = entryAt(bytes, entry.end, entry.keyBytes)
   ) {
     if (key.length < entry.keyBytes) key = Buffer.concat([key], 2 * entry.keyBytes)
-    for (let from = entry.keyAt, to = entry.shared; from < entry.valueAt; )
-      key[to++] = bytes[from++] as number
+    for (let from = entry.keyAt, to = entry.shared; from < entry.valueAt;) key[to++] = bytes[from++] as number
     visit(key, entry.keyBytes, viewOf(bytes, entry.valueAt, entry.end))
   }
 }

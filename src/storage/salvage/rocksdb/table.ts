@@ -111,7 +111,7 @@ export class Table {
     const read = this.file.sequential()
     for (const group of this.groups) {
       if (group.last < from || group.first >= to) continue
-      for (let { at } = group; at < group.end; ) {
+      for (let { at } = group; at < group.end;) {
         const block = blockAt(read, at)
         if (block === undefined || saltOf(block, at) !== this.salt) throw this.file.changedError()
         at += block.length

@@ -24,7 +24,7 @@ export class LargeValues {
     let page = this.pages.page(rootPage)
     for (let depth = 0; page[0] === pageType.tableInterior && depth < depthMax; depth++) {
       let child = lastChild(page)
-      for (let low = 0, high = cellCount(page); low < high; ) {
+      for (let low = 0, high = cellCount(page); low < high;) {
         const middle = (low + high) >>> 1
         const cell = cellAt(page, pageType.tableInterior, middle)
         if (cell === undefined) return undefined
