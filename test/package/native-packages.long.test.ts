@@ -62,7 +62,7 @@ test.runIf(isLinux)('processes share a cache with koffi alone', async () => {
   expect(await run(home, 'one-cache.mjs', 'workers', './data')).toBe('100 keys, loaded 1 to 1 times')
   const [cluster, bucket] = (await refusals(home)).split('\n')
   expect(cluster).toMatch(
-    /^storage-unavailable: RocksDB, .* the package rocksdb is not installed.*Node\.js 22\.13/,
+    /^storage-unavailable: RocksDB, .* the package rocksdb is not installed.*needs node:sqlite/,
   )
   expect(bucket).toMatch(/^storage-unavailable: durability 'disk' is not possible here: RocksDB, /)
 })

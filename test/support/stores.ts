@@ -1,4 +1,4 @@
-// The stores that the running version of Node.js can use. CI runs the long tests on a version with SQLite.
+// The stores on which the tests of storage run.
 
 import type { StoreKind } from '../../dist/storage/store.js'
 

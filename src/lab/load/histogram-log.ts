@@ -1,7 +1,7 @@
 // Writes latencies in the HdrHistogram interval log format. Each second has one untagged line for all
 // operations, and one tagged line per operation type. Values are in nanoseconds.
 //
-// The histograms of Node.js do not expose their counts, so the clients record each latency a second time, in
+// Node.js cannot encode its histograms in that format, so the clients record each latency a second time, in
 // a histogram of the library. This file is loaded only if a log was requested.
 
 import { writeFileSync } from 'node:fs'
