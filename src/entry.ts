@@ -42,6 +42,7 @@ let library: Library | undefined
 
 /** Returns undefined where only the application's own module loader can load the library. */
 function loadLibrary(): Library | undefined {
+  errors.checkRuntime()
   if (library !== undefined || !canRequire) return library
   if (installedVersion() !== version) throw errors.packageChanged()
   const load = createRequire(libraryProgram())

@@ -167,6 +167,7 @@ export const errorTable = {
   bundled: refused(
     "exclude ringspun from the bundle: `--packages=external` for esbuild, `externals: { ringspun: 'commonjs ringspun' }` for webpack, `external: ['ringspun']` for Rollup and Rolldown",
   ),
+  'runtime-too-old': refused('use Node.js 26 or later'),
   'package-changed': refused(
     'restart the process, and set RINGSPUN_CACHE_DIR to a writable folder so that it survives the next install',
   ),
@@ -261,6 +262,12 @@ export function packageChanged(): RingspunError {
     'package-changed',
     'ringspun was replaced or removed after this process had loaded it',
   )
+}
+
+/** npm only warns about `engines`, and an older runtime would otherwise fail in the middle of a call. */
+export function checkRuntime(): void {
+  if (!('getOrInsertComputed' in (Map.prototype as object)))
+    throw new RingspunError('runtime-too-old', `ringspun cannot run on Node.js ${process.version}`)
 }
 
 /** Validates a code that was received over the network. */

@@ -3,7 +3,7 @@
 // error, 75 for a directory that another process has open, and 78 for settings that do not match the data.
 
 import { closest } from '../base/closest.js'
-import { type ErrorCode, RingspunError } from '../base/errors.js'
+import { checkRuntime, type ErrorCode, RingspunError } from '../base/errors.js'
 import { stackLines } from '../base/printable.js'
 import { version } from '../base/version.js'
 import { serveProgram } from '../program.js'
@@ -125,6 +125,7 @@ async function dispatch(name: string | undefined, rest: readonly string[]): Prom
     throw new UsageError(
       `there is no command ${JSON.stringify(name)}${near === undefined ? '' : `; did you mean ${near}?`}`,
     )
+  checkRuntime()
   const command = await load()
   // Everything after `--` is an operand, such as a key.
   const flags = rest.includes('--') ? rest.slice(0, rest.indexOf('--')) : rest
@@ -149,6 +150,7 @@ const exitCodes: Partial<Record<ErrorCode, number>> = {
   'storage-unavailable': 74,
   'storage-failed': 74,
   unavailable: 69,
+  'runtime-too-old': 69,
   'membership-invalid': 69,
   'server-unreachable': 69,
   'address-in-use': 69,

@@ -26,6 +26,14 @@ test('importing the package loads neither the library nor its dependencies', () 
   expect(JSON.parse(loaded).map((path) => basename(path))).toEqual(['programs.json'])
 })
 
+test('an older Node.js is refused before anything is written', () => {
+  const home = temporary()
+  const code = `delete Map.prototype.getOrInsertComputed
+    const { Cluster } = await import(${entry})
+    await Cluster.open({ dir: './data' }).catch(({ code }) => console.log(code))`
+  expect([run(code, home), readdirSync(home)]).toEqual(['runtime-too-old', []])
+})
+
 test('a cluster without a directory writes no file, unless RINGSPUN_CACHE_DIR asks for it', () => {
   const home = temporary()
   run(opening({}), home)
