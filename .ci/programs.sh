@@ -24,7 +24,7 @@ install_later_programs() {
   ! is_planned runtimes || { command -v wine && ls /usr/lib/wine/wine*-preloader; } &>/dev/null ||
     missing+=(wine wine64 wine64-preloader)
   [ ${#missing[@]} -eq 0 ] || install_packages "${missing[@]}" || return
-  bash .ci/fetch-nats "$work/nats" && install_newer_node
+  bash .ci/fetch-nats "$work/nats"
 }
 
 install_packages() {
@@ -50,12 +50,4 @@ install_packages() {
   fi
   [ -z "$made" ] || rm -f $policy
   return $status
-}
-
-install_newer_node() {
-  [ "$(node -p 'parseInt(process.versions.node)')" -lt 24 ] || return 0
-  local program
-  program=$(node scripts/package/fetch-node.mjs 24 "$work/node") || return
-  mkdir "$work/newer"
-  ln -s "$program" "$work/newer/node"
 }

@@ -32,17 +32,13 @@ phase_of() {
   esac
 }
 
-# With extra certificates, Node 20 takes twice as long to start. Only downloads need them.
-offline() { (unset NODE_EXTRA_CA_CERTS && "$@"); }
-# Node 24 has SQLite, and optimizes sooner than Node 20, which helps threads that live only briefly.
-on_node_24() { PATH=$work/newer:$PATH "$@"; }
-suite_on_node_24() { NODE_COMPILE_CACHE=$work/compiled offline on_node_24 node scripts/run-tests.mjs "$@"; }
-simulations() { VITEST_MAX_WORKERS=2 suite_on_node_24 "$@"; }
+suite() { NODE_COMPILE_CACHE=$work/compiled node scripts/run-tests.mjs "$@"; }
+simulations() { VITEST_MAX_WORKERS=2 suite "$@"; }
 # The same number as the first of `freshSeeds` in test/support/rotation.ts.
 fresh_seed() { echo $((RINGSPUN_ROTATION * 1000)); }
-chaos() { offline node scripts/chaos/main.mjs --short --seed "$(fresh_seed)" "$@"; }
-upgrades() { NODE_COMPILE_CACHE=$work/compiled on_node_24 node scripts/upgrades/check-upgrades.mjs "$@"; }
-model() { offline on_node_24 node scripts/model/main.mjs "$@"; }
+chaos() { node scripts/chaos/main.mjs --short --seed "$(fresh_seed)" "$@"; }
+upgrades() { NODE_COMPILE_CACHE=$work/compiled node scripts/upgrades/check-upgrades.mjs "$@"; }
+model() { node scripts/model/main.mjs "$@"; }
 # Prints the lines of its input that are not among its arguments.
 except() { grep -vxFf <(printf '%s\n' "$@"); }
 
@@ -81,19 +77,19 @@ step_upgrade() { upgrades commit; }
 
 step_model() { model --seed "$(fresh_seed)" --seconds 180 --earlier "$last_release"; }
 
-step_system() { offline node scripts/run-tests.mjs system; }
+step_system() { node scripts/run-tests.mjs system; }
 
 # Runs every long or slow test that no other step has.
 step_long() {
   local elsewhere=($matrix_test $linearizable_test $(awk '/^[a-z]/ { print $2 }' .ci/rotating-tests))
-  suite_on_node_24 long $(find test -name '*.long.test.ts' -o -name '*.slow.test.ts' | except "${elsewhere[@]}")
+  suite long $(find test -name '*.long.test.ts' -o -name '*.slow.test.ts' | except "${elsewhere[@]}")
 }
 
 # Includes the fresh seeds of the queues and of exact buckets across hosts.
 step_simulated() { simulations simulated; }
 
 # `simulate FIRST COUNT OPTION...`
-simulate() { on_node_24 npm run --silent sim -- --seeds "$1..$(($1 + $2 - 1))" --jobs "$(nproc)" "${@:3}"; }
+simulate() { npm run --silent sim -- --seeds "$1..$(($1 + $2 - 1))" --jobs "$(nproc)" "${@:3}"; }
 
 step_seeds() {
   local first
@@ -121,9 +117,9 @@ step_compare() {
 
 ## The steps of every slice
 
-step_life_cycle() { suite_on_node_24 long $matrix_test; }
+step_life_cycle() { suite long $matrix_test; }
 
-step_rotating_tests() { suite_on_node_24 long $(sed -n "s/^$slice //p" .ci/rotating-tests); }
+step_rotating_tests() { suite long $(sed -n "s/^$slice //p" .ci/rotating-tests); }
 
 step_planted() { simulations planted; }
 
@@ -132,7 +128,7 @@ seeded_share() { echo --shard=$((RINGSPUN_SLICE_INDEX + 1))/${#slices[@]} && gre
 
 step_all_scenario_seeds() { RINGSPUN_RUNS=1 simulations simulated $(seeded_share test/scenarios); }
 
-step_all_unit_seeds() { RINGSPUN_RUNS=1 suite_on_node_24 short $(seeded_share test); }
+step_all_unit_seeds() { RINGSPUN_RUNS=1 suite short $(seeded_share test); }
 
 # Fails if an experiment cannot finish, which the command's exit code does not show. Verdicts are not judged.
 step_lessons() {
@@ -147,7 +143,7 @@ step_lessons() {
 
 ## The steps of one slice
 
-# Lints the tarball, and tries it and the git URL with the adapters, NestJS, and Node 20 to 26.
+# Lints the tarball, and tries it and the git URL with the adapters and NestJS.
 step_installs() { node scripts/package/check-package.mjs --thread-tests; }
 
 step_more_journeys() { npm run test:journeys -- $(ls test/journeys/*.test.ts | except "${main_journeys[@]}"); }
@@ -155,19 +151,19 @@ step_more_journeys() { npm run test:journeys -- $(ls test/journeys/*.test.ts | e
 step_redis_benchmark() { node scripts/compatibility/check-redis-benchmark.mjs; }
 
 # Runs the package without RocksDB, under Wine, and with pnpm, Yarn, Bun and Deno.
-step_runtimes() { on_node_24 node scripts/package/check-platforms.mjs; }
+step_runtimes() { node scripts/package/check-platforms.mjs; }
 
 step_more_upgrades() {
   check upgrades {patch,layout}{,+socket,+kill,+absent}
-  check on_node_24 node scripts/upgrades/check-refusal.mjs
+  check node scripts/upgrades/check-refusal.mjs
 }
 
-step_fuzz() { on_node_24 node scripts/fuzz/main.mjs --seconds 5 --seed "$RINGSPUN_ROTATION"; }
+step_fuzz() { node scripts/fuzz/main.mjs --seconds 5 --seed "$RINGSPUN_ROTATION"; }
 
 step_more_chaos() {
   check chaos "${main_rounds[@]/#/--except=}"
   echo 'on the SQLite store:'
-  check on_node_24 chaos --store sqlite kill-9=2 terminate=6 power=1 full-disk corrupt \
+  check chaos --store sqlite kill-9=2 terminate=6 power=1 full-disk corrupt \
     full-btrfs random-corruption several-stores
   echo 'without worker threads:'
   check chaos --threads 0 kill-9=2 power=1
@@ -176,7 +172,7 @@ step_more_chaos() {
 step_model_plants() { model --plants; }
 
 step_linearizable() {
-  RINGSPUN_EXACT_CALLS=20000 RINGSPUN_SEED=$RINGSPUN_ROTATION suite_on_node_24 long $linearizable_test
+  RINGSPUN_EXACT_CALLS=20000 RINGSPUN_SEED=$RINGSPUN_ROTATION suite long $linearizable_test
 }
 
 step_eight_cores() {

@@ -30,7 +30,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version-file: .node-version
           cache: npm
       - run: npm ci
       - run: npm run check
@@ -58,7 +58,7 @@ jobs:
             runner: ubuntu-24.04-arm
           - name: Alpine
             runner: ubuntu-24.04
-            image: node:24-alpine
+            image: node:26-alpine
     runs-on: ${{ matrix.runner }}
     # Without an image, the job runs on the runner itself. The init process reaps stopped holder processes.
     container:
@@ -87,7 +87,7 @@ jobs:
     # The script installs Debian packages as root. Its rounds for power failures and full disks mount images,
     # which needs privileges and the host's loop devices.
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       options: --init --shm-size=2g --privileged
     steps:
       - uses: actions/checkout@v5

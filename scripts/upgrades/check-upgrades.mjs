@@ -162,8 +162,6 @@ try {
     join(home, 'tools'),
     pinned('pm2'),
   ])
-  // Only the download needs extra certificates, which slow the start of every process.
-  env.NODE_EXTRA_CA_CERTS = undefined
   try {
     for (const scenario of positionals.length > 0 ? positionals : [...all, 'commit']) {
       if (!scenario.startsWith('commit')) await check(scenario)
