@@ -143,8 +143,8 @@ step_lessons() {
 
 ## The steps of one slice
 
-# Lints the tarball, and tries it and the git URL with the adapters and NestJS.
-step_installs() { node scripts/package/check-package.mjs --thread-tests; }
+# Lints the tarball, installs it and the git URL, and checks the adapters, NestJS, Nitro and test/assumptions.
+step_installs() { node scripts/package/check-package.mjs; }
 
 step_more_journeys() { npm run test:journeys -- $(ls test/journeys/*.test.ts | except "${main_journeys[@]}"); }
 

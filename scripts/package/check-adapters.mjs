@@ -11,7 +11,6 @@ import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { oldestTested } from '../../dist/adapters/peer-versions.js'
-import { fetchNode } from './fetch-node.mjs'
 import { pinned } from './versions.mjs'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
@@ -30,8 +29,6 @@ const programs = [...manual.matchAll(/^```js\n([\s\S]+?)^```$/gm)].map(([, text]
 const run = promisify(execFile)
 const temporary = mkdtempSync(join(tmpdir(), 'ringspun-adapters-'))
 process.once('exit', () => rmSync(temporary, { recursive: true, force: true }))
-/** The newest libraries need a newer Node than ringspun does. */
-const nodes = { lowest: process.execPath, newest: fetchNode(24, temporary) }
 
 async function install(name) {
   const folder = mkdtempSync(join(temporary, `${name}-`))
@@ -45,10 +42,9 @@ async function install(name) {
 }
 
 async function check(name, folder) {
-  const node = nodes[name]
   for (const text of programs) {
     writeFileSync(join(folder, 'program.mjs'), text)
-    const { stdout } = await run(node, ['program.mjs'], { cwd: folder, timeout: 120_000 })
+    const { stdout } = await run(process.execPath, ['program.mjs'], { cwd: folder, timeout: 120_000 })
     const promised = [...text.matchAll(/^\s*console\.log\(.+\) \/\/ (.+)$/gm)].map(([, comment]) => comment)
     if (stdout.trimEnd() !== promised.join('\n'))
       throw new Error(`${name}: printed ${stdout}, expected ${promised}`)
@@ -56,7 +52,7 @@ async function check(name, folder) {
   copyFileSync(join(root, 'scripts/compatibility/frameworks/next-rows.mjs'), join(folder, 'next-rows.mjs'))
   copyFileSync(join(root, 'scripts/package/consumer-adapters.mjs'), join(folder, 'consumer-adapters.mjs'))
   const options = { cwd: folder, timeout: 240_000 }
-  const { stdout } = await run(node, ['consumer-adapters.mjs'], options)
+  const { stdout } = await run(process.execPath, ['consumer-adapters.mjs'], options)
   process.stdout.write(`${name}: ${programs.length} examples from the guides, ${stdout}`)
 }
 

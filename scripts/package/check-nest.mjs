@@ -21,7 +21,7 @@ const sets = {
 const others = ['reflect-metadata', 'rxjs', '@types/node'].map(pinned)
 const compilerOptions = {
   module: 'nodenext',
-  target: 'es2023',
+  target: 'es2025',
   types: ['node'],
   strict: true,
   skipLibCheck: true,

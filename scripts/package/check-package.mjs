@@ -5,26 +5,14 @@
 // - Tries the adapters with the oldest and newest versions of their libraries
 //   (scripts/package/check-adapters.mjs).
 // - Runs the guides' NestJS and Nitro recipes (check-nest.mjs and check-shared-caches.mjs).
-// - On each supported major version of Node.js (scripts/package/fetch-node.mjs), runs
-//   scripts/package/consumer.mjs and the checks in test/assumptions. With --thread-tests, it also repeats
-//   the tests of how threads wake each other, the long ones only on the first and the last version.
-//
-// `node scripts/package/check-package.mjs 22 24` tries only those major versions.
+// - Runs the checks in test/assumptions against the installed build.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { parseArgs } from 'node:util'
-import { fetchNode } from './fetch-node.mjs'
 import { emptyFolder, installing, pack, root, run, say } from './tools.mjs'
-import { nodeVersions } from './versions.mjs'
 
-const { values, positionals } = parseArgs({
-  options: { 'thread-tests': { type: 'boolean' } },
-  allowPositionals: true,
-})
-const lines = positionals.length > 0 ? positionals : Object.keys(nodeVersions)
 const peers = Object.keys(JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')).peerDependencies)
 const temporary = mkdtempSync(join(tmpdir(), 'ringspun-package-'))
 
@@ -67,9 +55,9 @@ function tryInstalled(folder) {
     '--module',
     'nodenext',
     '--target',
-    'es2023',
+    'es2025',
     '--lib',
-    'es2023,esnext.disposable',
+    'es2025,esnext.disposable',
   ]
   run(tool('tsc'), [...strict, ...types, 'consumer.cts'], options)
   run('node', ['consumer.cjs'], options)
@@ -106,7 +94,7 @@ if (isPacked) {
   step('a cache shared by NestJS and by Nitro processes', () =>
     run('node', ['scripts/package/check-shared-caches.mjs', packed], { timeout: 600_000 }).trim(),
   )
-  if (isInstalled) for (const line of lines) step(`Node ${line}`, () => tryLine(line, home))
+  if (isInstalled) step(`assumptions on Node.js ${process.versions.node}`, () => tryAssumptions(home))
 }
 
 if (byGit === undefined) say('  skip  install by git URL: this is not a git clone')
@@ -118,29 +106,11 @@ else {
   })
 }
 
-/**
- * Fetches the pinned release of a major version of Node.js, and runs the program and the command line with
- * it.
- */
-function tryLine(line, home) {
-  const node = fetchNode(line, temporary)
-  const said = run(node, ['consumer.mjs'], { cwd: home, timeout: 120_000 })
+/** Runs the command line's ES module, and the checks of what ringspun assumes about Node.js and the stores. */
+function tryAssumptions(home) {
   const dist = join(home, 'node_modules', 'ringspun', 'dist')
-  run(node, [join(dist, 'cli', 'main.js'), '--version'], { cwd: home })
-  // One assumption shares memory between this Node and the one that runs this script.
-  const env = { ...process.env, OTHER_NODE: process.execPath }
-  const assumed = run(node, [join(root, 'test', 'assumptions', 'run.mjs'), dist], { env })
-  // How threads find and wake each other differs most between versions. CI already runs the system
-  // tests on the version that runs this script.
-  const vitest = join(root, 'node_modules', 'vitest', 'vitest.mjs')
-  const isOwn = line === process.versions.node.split('.')[0]
-  const isOuter = line === lines[0] || line === lines.at(-1)
-  const files = [...(isOwn ? [] : ['system']), ...(isOuter ? ['long'] : [])].flatMap((kind) => [
-    `test/scenarios/application/attached-threads.${kind}.test.ts`,
-    `test/runtime/threads/doorbell.${kind}.test.ts`,
-  ])
-  if (values['thread-tests'] && files.length > 0) run(node, [vitest, 'run', ...files])
-  return `${said.trim()}; ${assumed.trim()}`
+  run('node', [join(dist, 'cli', 'main.js'), '--version'], { cwd: home })
+  return run('node', [join(root, 'test', 'assumptions', 'run.mjs'), dist]).trim()
 }
 
 rmSync(temporary, { recursive: true, force: true })

@@ -1,6 +1,5 @@
 // A smoke test for a new user's first steps: open a cluster on disk, write, close, reopen and read.
-// scripts/package/check-package.mjs runs it against the installed tarball on every supported version of
-// Node.js.
+// scripts/package/check-package.mjs runs it against the installed package.
 import { rm } from 'node:fs/promises'
 import { Cluster, RingspunError } from 'ringspun'
 

@@ -36,7 +36,7 @@ const versions = {
 }
 
 /** The release of each supported major version of Node.js. */
-export const nodeVersions = { 20: '20.20.2', 22: '22.22.3', 24: '24.16.0', 26: '26.10.0' }
+export const nodeVersions = { 26: '26.10.0' }
 
 /** Returns NAME@VERSION, with the newest version that is tested. */
 export function pinned(name) {
