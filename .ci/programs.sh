@@ -20,11 +20,9 @@ install_later_programs() {
   local missing=()
   command -v chromium >/dev/null || missing+=(chromium)
   ls /usr/lib/postgresql/*/bin/initdb &>/dev/null || missing+=(postgresql)
-  # Without the preloader, Linux sometimes puts the heap at an address that Wine needs, and a spawn fails.
-  ! is_planned runtimes || { command -v wine && ls /usr/lib/wine/wine*-preloader; } &>/dev/null ||
-    missing+=(wine wine64 wine64-preloader)
   [ ${#missing[@]} -eq 0 ] || install_packages "${missing[@]}" || return
-  bash .ci/fetch-nats "$work/nats"
+  bash .ci/fetch-nats "$work/nats" || return
+  ! is_planned runtimes || bash .ci/fetch-wine "$work/wine"
 }
 
 install_packages() {
