@@ -27,8 +27,8 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-node@v5
+      - uses: actions/checkout@v6
+      - uses: actions/setup-node@v6
         with:
           node-version-file: .node-version
           cache: npm
@@ -37,7 +37,7 @@ jobs:
       - run: npm pack && mv ringspun-*.tgz ringspun.tgz
       - name: Run the unit tests from the source
         run: rm -r dist && npm run test:unit
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: package
           path: ringspun.tgz
@@ -66,13 +66,13 @@ jobs:
       options: --init
     timeout-minutes: 25
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v6
       # This action installs a build for glibc, so Alpine keeps the Node.js of its image.
-      - uses: actions/setup-node@v5
+      - uses: actions/setup-node@v6
         if: ${{ !matrix.image }}
         with:
           node-version-file: .node-version
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           name: package
       - run: node scripts/package/check-platforms.mjs --tarball ringspun.tgz native
@@ -90,7 +90,7 @@ jobs:
       image: node:26-bookworm
       options: --init --shm-size=2g --privileged
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v6
         with:
           # The rolling upgrades build earlier commits.
           fetch-depth: 0
@@ -100,7 +100,7 @@ jobs:
         run: for n in $(seq 0 63); do [ -e "/dev/loop$n" ] || mknod "/dev/loop$n" b 7 "$n"; done
       - name: Let programs request huge pages
         run: echo madvise > /sys/kernel/mm/transparent_hugepage/enabled
-      # The script gets actionlint and Node.js for Windows from conda-forge.
+      # The script gets actionlint, and a Node.js for the tests of the Dockerfiles, from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
@@ -113,8 +113,8 @@ jobs:
     runs-on: ${{ inputs.runner }}
     timeout-minutes: 120
     steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-node@v5
+      - uses: actions/checkout@v6
+      - uses: actions/setup-node@v6
         with:
           node-version-file: .node-version
       # Redis has no build for Windows, where the benchmark measures ringspun alone.
@@ -125,7 +125,7 @@ jobs:
       - run: npm ci
       - run: npm run bench -- scaling
         shell: bash
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: scaling
           path: bench/results/scaling.*
