@@ -267,7 +267,7 @@ export function packageChanged(): RingspunError {
 /** npm only warns about `engines`, and an older runtime would otherwise fail in the middle of a call. */
 export function checkRuntime(): void {
   if (!('getOrInsertComputed' in (Map.prototype as object)))
-    throw new RingspunError('runtime-too-old', `ringspun cannot run on Node.js ${process.version}`)
+    throw new RingspunError('runtime-too-old', 'ringspun needs a later version of this runtime')
 }
 
 /** Validates a code that was received over the network. */
