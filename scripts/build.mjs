@@ -115,8 +115,8 @@ for (const name of ['client/testing/testing', ...adapters.map((adapter) => `adap
   await bundle(`${name}.js`, `${name}.cjs`, 'cjs')
   writeFileSync(`${root}/dist/${name}.d.cts`, `export * from './${name.split('/').at(-1)}.js'\n`)
 }
-// These bundles are CommonJS. On Node 20 and 22, a thread that is terminated while `require` links ES modules
-// crashes the process, and the thread pool loads with `require` where it can.
+// These bundles are CommonJS. A thread that is terminated while `require` links ES modules has crashed
+// the process in some versions of Node.js, and the thread pool loads with `require` where it can.
 await bundle('runtime/threads/node-program.js', 'node.cjs', 'cjs')
 await bundle('runtime/threads/node-thread.js', 'node-rest.cjs', 'cjs')
 await bundle('processes/holder-program.js', 'holder.cjs', 'cjs')

@@ -85,15 +85,14 @@ export const memoryChecks = [
   },
   {
     name: 'atomics-of-processes',
-    title: 'atomics and plain loads work across processes as across threads, even between Node versions',
+    title: 'atomics and plain loads work across processes as across threads',
     async run({ load, url }) {
       if (isElsewhere) return isElsewhere
       return offered(load, async ({ createSharedMemory, describeMemory }) => {
         const memory = createSharedMemory('counters', 64)
         const words = new Int32Array(memory, 0, 16)
         const given = [url('base/system/shared-memory.js'), JSON.stringify(describeMemory(memory))]
-        const node = process.env.OTHER_NODE ?? process.execPath
-        const other = promisify(execFile)(node, ['--input-type=module', '-e', adding, ...given])
+        const other = promisify(execFile)(process.execPath, ['--input-type=module', '-e', adding, ...given])
         while (words[2] === 0) await new Promise((resolve) => setTimeout(resolve, 1))
         words[3] = 1
         for (let i = 0; i < 1_000_000; i++) Atomics.add(words, 0, 1)

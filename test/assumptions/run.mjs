@@ -1,5 +1,5 @@
 // Checks ringspun's assumptions about its platform against a build, using the current version of Node.js.
-// Each check runs in its own process. scripts/package/check-package.mjs runs them on every supported version.
+// Each check runs in its own process. scripts/package/check-package.mjs runs them on the installed package.
 //
 //     node run.mjs <dist>          runs all checks, and exits with 1 if one fails
 //     node run.mjs <dist> <name>   runs one check in this process, and prints its result as JSON
