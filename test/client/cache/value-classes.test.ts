@@ -64,6 +64,10 @@ test.each(
         Duration.fromObject({ seconds: 1 }, options),
       ),
     ],
+    'Temporal durations': () =>
+      [{ seconds: 1 }, { milliseconds: 1e3 }, { microseconds: 1e6 }, { nanoseconds: 1e9 }].map((units) =>
+        Temporal.Duration.from(units),
+      ),
     'Moment durations': () => [momentDuration('en'), momentDuration('de'), momentDuration('en', 0.0001)],
     decimals: () =>
       [{}, { rounding: 1 }, { precision: 3 }, { modulo: 9 }].map(

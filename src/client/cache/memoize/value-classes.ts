@@ -44,6 +44,7 @@ interface LuxonDuration extends LuxonValue {
 type Fields = Readonly<Record<string, unknown>>
 
 const luxonLocaleSettings = ['locale', 'numberingSystem', 'outputCalendar', 'weekSettings', 'specifiedLocale']
+const smallUnits = ['seconds', 'milliseconds', 'microseconds', 'nanoseconds']
 const decimalSettings = ['precision', 'rounding', 'modulo', 'toExpNeg', 'toExpPos', 'minE', 'maxE']
 const bigSettings = ['DP', 'RM', 'NE', 'PE', 'strict']
 
@@ -84,8 +85,11 @@ export function valueClassOf(value: object): ValueClass | undefined {
   if ('isLuxonDuration' in value)
     return { fields: fieldsOf.duration, settings: durationSettings(value as never) }
   if (isObjectId(value)) return { fields: objectIdFieldsOf(value) }
-  if (/^\[object (URL|Temporal\.\w+)\]$/.test(Object.prototype.toString.call(value)))
-    return { fields: fieldsOf.none }
+  const tag = Object.prototype.toString.call(value)
+  // Its `toJSON` merges the seconds with the smaller units.
+  if (tag === '[object Temporal.Duration]')
+    return { fields: fieldsOf.none, settings: pick(value as Fields, smallUnits) }
+  if (/^\[object (URL|Temporal\.\w+)\]$/.test(tag)) return { fields: fieldsOf.none }
   const settings = decimalSettingsOf(value)
   return settings === undefined ? undefined : { fields: fieldsOf.decimal, settings }
 }
