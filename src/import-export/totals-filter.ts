@@ -1,7 +1,7 @@
 // Refuses or skips the rows of totals of one input (totals.ts).
 
 import type { SourceLine } from './source.js'
-import { type Cells, hasBareLabel, Totals, type Verdict } from './totals.js'
+import { type Cells, isTopLabel, Totals, type Verdict } from './totals.js'
 
 interface TopRow {
   readonly place: string
@@ -29,8 +29,7 @@ export class TotalsFilter {
   /** Returns undefined if the row is skipped or held back. */
   pass(place: string, cells: Cells, line: () => SourceLine): SourceLine | undefined {
     if (this.mode === 'keep') return line()
-    // A row above the records has no sums yet, so only a bare label makes it a candidate.
-    const isTop = this.isFirst && hasBareLabel(cells)
+    const isTop = this.isFirst && isTopLabel(cells)
     this.isFirst = false
     const verdict = this.totals.check(cells)
     if (isTop) {

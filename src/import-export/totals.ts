@@ -38,8 +38,8 @@ function readingsOf(cell: unknown): readonly Reading[] {
 const isBlank = (cell: unknown): boolean => cell === null || (typeof cell === 'string' && cell.trim() === '')
 const isLabel = (cell: unknown): boolean => typeof cell === 'string' && cell.length <= 80 && label.test(cell)
 
-/** Whether a cell holds a label and nothing else. */
-export function hasBareLabel(cells: Cells): boolean {
+/** A row above the records has no sums yet, so only a bare label makes it a candidate. */
+export function isTopLabel(cells: Cells): boolean {
   const isBare = (text: string) => /^\W*(?:grand\W*)?$/i.test(text.replace(label, ''))
   return cells.some(([, cell]) => isLabel(cell) && isBare(cell as string))
 }
@@ -98,9 +98,9 @@ export class Totals {
         readingsOf(cell)[0]?.value !== this.columns.get(column)?.[range][0],
     )
     if (others.length === 0) return 'totals'
-    if (this.records[range] > 1) return hasBareLabel(cells) ? 'totals' : 'doubtful'
     // Neighboring records often share a value, such as a year, so one record's totals must repeat it all.
-    return others.some(([column]) => this.columns.has(column)) ? 'record' : 'doubtful'
+    const differs = this.records[range] < 2 && others.some(([column]) => this.columns.has(column))
+    return differs ? 'record' : 'doubtful'
   }
 
   /** The cells may have been rounded after they were added up. */

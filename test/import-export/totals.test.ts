@@ -18,10 +18,9 @@ test.each([
   ['with rounded amounts', 'item,price\na,"$1,000.33"\nb,$0.33\nc,($0.33)\nTOTAL,"$1,000.34"\n', [5]],
   ['after each group', 'item,n\na,1\nb,2\nNorth total,3\nc,4\nd,5\nSouth total,9\nTotal,12\n', [4, 7, 8]],
   ['of one record', 'item,n,price,free\na,1,5,0\nTotal,1,5.00,0\n', [3]],
-  ['with an average', 'item,n,price\na,1,4\nb,2,6\nTotal,3,5\n', [4]],
   [
     'after a group of one',
-    'item,n,m\na,1,7\nb,2,7\nA total,3,14\nc,4,6\nC total,4,6\nTotal,7,9\n',
+    'item,n,m\na,1,7\nb,2,7\nA total,3,14\nc,4,6\nC total,4,6\nTotal,7,20\n',
     [4, 6, 7],
   ],
   ['without a label', 'item,n,price\na,1,5\nb,2,6\n,3,11\n', [4]],
@@ -52,6 +51,7 @@ test.each([
 
 test.each([
   ['a product', 'name,n,price\nSoap,1,3\nMop,1,9\nColgate Total,2,4\nTotal,4,16\n', 4],
+  ['a company', 'name,n,price\nShell,2,10\nEsso,3,20\nTotal,5,17\n', 4],
   ['a subtotal with an average', 'item,n,price\na,1,4\nb,2,6\nNorth total,3,5\n', 4],
   ['a company after a blank cell', 'name,year,n\nShell,2024,\nTotal,2024,7\n', 3],
 ])('%s with only one sum is refused, but never skipped', async (_, text, line) => {
