@@ -106,7 +106,7 @@ else {
   })
 }
 
-/** Runs the command line's ES module, and the checks of what ringspun assumes about Node.js and the stores. */
+/** Runs the command line's ES module, and checks what ringspun assumes about Node.js and the stores. */
 function tryAssumptions(home) {
   const dist = join(home, 'node_modules', 'ringspun', 'dist')
   run('node', [join(dist, 'cli', 'main.js'), '--version'], { cwd: home })
