@@ -245,12 +245,16 @@ describe('an exact get after n was lowered', () => {
     mustPut(world, neighbor(world), 'unfinished', writeOne)
     const key = internalKey('k')
     const hash = hashOf(world.ring, key)
-    const object = encodeObject(copyAt(world, primary, neighbor(world)) as StoredObject, hash)
+    // The copy's own encoding has the checksum of the other key.
+    const { encoded: _encoded, ...unfinished } = copyAt(world, primary, neighbor(world)) as StoredObject
+    const object = encodeObject(unfinished, hash)
     appoint(world, primary)
     mustPut(world, neighbor(world), 'starts the term', writeOne)
     world.pass(limits.transitMsMax + 1)
     const storeAt = (node: NodeId) =>
-      askVnode(world, node, 'k', { type: 'replicate', key, hash, object, level: 'disk' })
+      expect(askVnode(world, node, 'k', { type: 'replicate', key, hash, object, level: 'disk' }).type).toBe(
+        'replicated',
+      )
     const sought = new KeyWords()
     sought.pack(key)
     sought.hash = hash
