@@ -69,6 +69,8 @@ const pinned = [
   7_600_251,
   // A process paused while its tier was storing a loaded value, and then removed that value.
   967_263_137,
+  // A buffered value waited for its thread's earlier invalidations.
+  774_247_109,
   // A set waited for another process's tier write, and the time of a paused holder counted as the tier's.
   185_815_095,
   // A watch missed the siblings that a change to last-write-wins had hidden.

@@ -69,7 +69,7 @@ export function checkTier(
   for (const read of calls) {
     const set = read.name === 'readTier' ? sets.findLast(({ end }) => end < read.start) : undefined
     if (set === undefined || read.found?.[0] === set.writes) continue
-    const isDue = read.startedAt >= set.endedAt + flushMsMax(tier)
+    const isDue = read.startedAt >= releasedAt(set, calls, tier) + flushMsMax(tier)
     if (isDue && history.during(set.startedAt, read.startedAt).length === 0 && isOnly(set, read.end))
       fail('a tier loses a value', set, read)
   }
@@ -82,9 +82,19 @@ export function checkTier(
 
 /** An invalidation removes no `set` that its thread has called after it. A `clear` may. */
 function isEarlier(other: Call, set: Call): boolean {
-  const isOwnInvalidation =
-    /tag-\d+$/.test(other.key) && other.client === set.client && other.outcome === 'ok'
-  return precedes(other, set) || (isOwnInvalidation && other.start < set.start)
+  return precedes(other, set) || isOwnInvalidationBefore(other, set)
+}
+
+function isOwnInvalidationBefore(other: Call, set: Call): boolean {
+  const isInvalidation = /tag-\d+$/.test(other.key) && other.outcome === 'ok'
+  return isInvalidation && other.client === set.client && other.start < set.start
+}
+
+/** A buffered value is acknowledged at once, but is sent only after its thread's earlier invalidations. */
+function releasedAt(set: Call, calls: readonly Call[], { profile }: SimulatedTier): Millis {
+  if (profile.behindMs === undefined) return set.endedAt
+  const earlier = calls.filter((other) => isOwnInvalidationBefore(other, set))
+  return Math.max(set.endedAt, ...earlier.map(({ endedAt }) => endedAt))
 }
 
 /** A process that exits without `close` loses its buffer. */
