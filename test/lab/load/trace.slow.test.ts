@@ -56,7 +56,7 @@ describe('a trace with one key per line', () => {
     expect(await keysOf(Buffer.from(text, 'latin1'), { encoding: 'windows-1252' })).toEqual(keys)
   })
 
-  it('may be compressed with gzip, or with zstd if Node.js supports it', async () => {
+  it('may be compressed with gzip or zstd', async () => {
     expect(await keysOf(zlib.gzipSync(text))).toEqual(keys)
     expect(await keysOf(Buffer.concat([zlib.gzipSync('a\n'), zlib.gzipSync('b\n')]))).toEqual(['a', 'b'])
     expect(await keysOf(zlib.zstdCompressSync(text))).toEqual(keys)
@@ -279,7 +279,11 @@ describe('an invalid trace is refused with its line number', () => {
       'FILE, line 2: the row has 6 cells for 4 columns: quote cells that contain the separator',
     ],
     ['', 'FILE: has no requests'],
-    ['a\0b\n\0\0\n', 'FILE, line 1: contains a NUL byte, so the file is corrupt or is not a text file'],
+    [
+      'a\0b\n\0\0\n',
+      'FILE: is not UTF-8 text, because it contains a zero byte: save it as UTF-8, or name its encoding, such as utf-16le',
+    ],
+    ['first key\0b\n', 'FILE, line 1: contains a NUL byte, so the file is corrupt or is not a text file'],
     ['PK\x03\x04', 'FILE: is a spreadsheet or a zip archive: save it as CSV, or unpack it'],
     [`a\n${'x'.repeat(70_000)}\n`, 'FILE, line 2: the key has 70000 bytes, but the limit is 65536'],
     [`a\n${'x'.repeat(200_000)}`, 'FILE, line 2: the row is longer than the limit of 131072 bytes'],
