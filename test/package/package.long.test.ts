@@ -256,7 +256,7 @@ describe('the manifest', () => {
 
   it('requires the version of Node.js that its @types/node describes', () => {
     expect(manifest.engines.node).toBe('>=26')
-    expect(manifest.devDependencies['@types/node']).toMatch(/^20\./)
+    expect(manifest.devDependencies['@types/node']).toMatch(/^26\./)
   })
 })
 
