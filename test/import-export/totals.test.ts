@@ -60,6 +60,14 @@ test.each([
   expect(faultsOf(await read(text, { ...numbered, totals: 'keep' }))).toEqual([])
 })
 
+test.each([
+  ['a count in an empty column', 'item,n,price,count\na,1,5,\nTotal,1,5.00,1\n', [3]],
+  ['an average', 'item,n,price\na,1,4\nb,2,6\nTotal,3,5\n', [4]],
+  ['a repeated value', 'item,n,m\na,1,7\nb,2,7\nA total,3,7\nc,4,6\nC total,4,6\nTotal,7,9\n', [4, 6, 7]],
+])('totals with %s are not imported as records', async (_, text, lines) => {
+  expect(faultsOf(await read(text, numbered))).toEqual(lines.map((line) => `line ${line}`))
+})
+
 test('a key is never taken for a sum', async () => {
   expect(faultsOf(await read('name,id\nShell,1\nBP,2\nTotal,3\n', { key: 'id' }))).toEqual([])
   expect(faultsOf(await read('id,n\n1,5\n2,6\nTotal,11\n', { key: 'id' }))).toEqual(['line 4'])
