@@ -33,7 +33,13 @@ import { attemptsBefore, isFirstAttempt } from '../../core/versions/attempts.js'
 import type { Context, Timestamp } from '../../core/versions/object.js'
 import { join } from '../../core/versions/vector.js'
 import { nextWriteTimestamp } from '../../core/versions/write.js'
-import { coordinatorOf, hasDiedOrRestarted, isHealthy, primariesReached } from '../active-preference.js'
+import {
+  acceptsWrites,
+  coordinatorOf,
+  hasDiedOrRestarted,
+  isHealthy,
+  primariesReached,
+} from '../active-preference.js'
 import { fullAmong, type GatewayTurn, startCountOf } from '../actor.js'
 import { hedgingPutsMax } from '../stalls.js'
 import { addPending, fail, isPastDeadline, type RequestKind, sweepMs } from './pending-requests.js'
@@ -151,11 +157,11 @@ function awaitedPrimary(
   turn: GatewayTurn,
 ): NodeId | undefined {
   const { n, hash, change } = put.envelope.message
-  if (n === 1 || change !== 'value' || put.read !== undefined || isPrimaryOf(state, put, next))
-    return undefined
+  const isPlain = (change === 'value' || change === 'delete') && put.read === undefined
+  if (n === 1 || !isPlain || isPrimaryOf(state, put, next)) return undefined
   const ring = state.ring as Ring
   const primaries = preferenceList(ring, partitionOf(ring, hash)).slice(0, n)
-  if (!primaries.every((node) => state.nodes[node]?.state === 'slow')) return undefined
+  if (!primaries.every((node) => acceptsWrites(state, node))) return undefined
   put.fallbackSince ??= turn.now
   return turn.now < put.fallbackSince + coordinatorSilentMs ? primaries[0] : undefined
 }

@@ -1,4 +1,4 @@
-// A plain put reports whether its key had a value, even if its coordinator has missed the last write.
+// A put or delete reports whether its key had a value, even if its coordinator has missed the last write.
 
 import { describe, expect, test } from 'vitest'
 import { seededRandom } from '../../../dist/base/random.js'
@@ -59,6 +59,55 @@ describe.each(['siblings', 'last-write-wins'] as const)('with %s', (conflicts) =
       expect(reports).toEqual(Array(60).fill([false, true, true]))
     },
   )
+
+  describe.each([
+    ['put', 'desk', {}],
+    ['delete', '', { change: 'delete' }],
+    ['put with returnPrevious', 'desk', { returnPrevious: true }],
+  ])('a %s', (_, value, options) => {
+    test('waits for primaries that have resumed, but that its own thread still suspects', () => {
+      const world = start(5)
+      const list = preference(world, 'cart')
+      mustPut(world, 'cart', 'lamp', { conflicts, w: 3 })
+      for (const primary of list.slice(0, 3)) {
+        world.network.clog(primary, 0, 900)
+        for (const fallback of list.slice(3)) world.network.clog(fallback, primary, 3_000)
+      }
+      world.client.get('cart', { conflicts })
+      world.pass(700)
+      expect(mustPut(world, 'cart', value, { conflicts, ...options }).existed).toBe(true)
+    })
+
+    test('goes to the fallbacks after 400 ms if its thread cannot reach any primary', () => {
+      const world = start(5)
+      for (const primary of preference(world, 'cart').slice(0, 3)) world.network.cutLink(0, primary)
+      world.client.get('cart', { conflicts })
+      world.pass(700)
+      const calledAt = world.now()
+      mustPut(world, 'cart', value, { conflicts, ...options })
+      expect(world.now() - calledAt).toBeLessThan(500)
+    })
+
+    test.each(seeds(1, 20))('is accurate while the responses after a pause arrive late (seed %i)', (seed) => {
+      const nodes = 4 + (seed % 4)
+      const [world, random] = [start(nodes, seed), seededRandom(seed, 5)]
+      const keys = Array.from({ length: 100 }, (_, at) => `cart-${at}`)
+      for (const key of keys) mustPut(world, key, 'lamp', { conflicts })
+      for (let node = 1; node <= nodes; node++) {
+        const pauseMs = 1_000 + random() * 150
+        world.pause(node, pauseMs)
+        world.network.clog(node, 0, pauseMs + random() * 150)
+      }
+      const reports: boolean[] = []
+      const write = (key: string) => {
+        world.client.put(key, value, { conflicts, ...options }).onResponse = ({ existed }) =>
+          reports.push(existed)
+      }
+      for (const [at, key] of keys.entries()) world.schedule(at * 14, () => write(key))
+      world.pass(4_000)
+      expect(reports).toEqual(keys.map(() => true))
+    })
+  })
 
   test('a put whose primaries all hang goes to the fallbacks after 400 ms', () => {
     const world = start(5)
