@@ -11,19 +11,24 @@ const entries = 4096
 
 export class ReplacedValues {
   private readonly hashes = new Int32Array(entries)
-  /** The timestamp of the copy, which is negated if the key had no value. */
   private readonly stamps = new Float64Array(entries)
+  /** The timestamp of the value that the copy replaced, or 0 if the key had none. */
+  private readonly replacedStamps = new Float64Array(entries)
 
-  note(hash: number, stamp: Timestamp, existed: boolean): void {
-    this.hashes[hash & (entries - 1)] = hash
-    this.stamps[hash & (entries - 1)] = existed ? stamp : -stamp
+  note(hash: number, stamp: Timestamp, replaced: Timestamp): void {
+    const at = hash & (entries - 1)
+    this.hashes[at] = hash
+    this.stamps[at] = stamp
+    this.replacedStamps[at] = replaced
   }
 
-  /** Whether the key had a value before the version with this timestamp, or undefined if that is unknown. */
-  existedBefore(hash: number, stamp: Timestamp): boolean | undefined {
-    const noted = this.stamps[hash & (entries - 1)] as number
-    return this.hashes[hash & (entries - 1)] === (hash | 0) && Math.abs(noted) === stamp
-      ? noted > 0
-      : undefined
+  /**
+   * Whether the key had a value before the version with this timestamp, or undefined if that is unknown. A
+   * value with the timestamp `ignored` does not count.
+   */
+  existedBefore(hash: number, stamp: Timestamp, ignored: Timestamp = 0): boolean | undefined {
+    const at = hash & (entries - 1)
+    if (this.hashes[at] !== (hash | 0) || this.stamps[at] !== stamp) return undefined
+    return this.replacedStamps[at] !== 0 && this.replacedStamps[at] !== ignored
   }
 }

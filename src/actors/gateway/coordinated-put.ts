@@ -225,12 +225,14 @@ function attempt(state: GatewayState, put: CoordinatedPut, coordinator: NodeId, 
   const fallbackFor = primaries.includes(coordinator)
     ? 0
     : (primaries.find((owner) => !isHealthy(state, owner)) ?? (primaries[0] as NodeId))
+  const { aloneUntil, stamp } = put
+  const directStamp = put.direct?.put.stamp ?? 0
   const sent = putForCoordinator(message, {
     fallbackFor,
     priorRead: read,
     attempt: needsRead(message)
       ? undefined
-      : { number: nextAttempt(state, put), aloneUntil: put.aloneUntil, stamp: put.stamp },
+      : { number: nextAttempt(state, put), aloneUntil, stamp, directStamp },
   })
   const pending: PendingAttempt = {
     type: 'attempt',

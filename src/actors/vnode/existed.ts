@@ -16,18 +16,20 @@ import type { VnodeTurn } from '../actor.js'
 import { isOvertaken } from './earlier-attempts.js'
 
 export function existedBefore(message: Put, local: StoredObject | undefined, turn: VnodeTurn): boolean {
-  if (local === undefined || isFromDirectPut(local, message)) return false
+  if (local === undefined) return false
   const { attempt, change, conflicts, hash } = message
   const wall = expiryTime(message, turn.wall)
   const live = liveSiblings(local, wall)
   if (attempt === undefined) return live.length > 0
+  const latest = latestOf(local)
+  // This replica has told the gateway what the put's direct version replaced.
+  if (latest.stamp === attempt.directStamp) return false
   const isOwn = (sibling: Sibling) => isFrom(attempt.number, sibling)
   const own = local.siblings.find(isOwn)
   if (change === 'delete' && live.length === 0)
     return own !== undefined && (conflicts === 'last-write-wins' || wasFirst(message, own, local, wall))
-  const latest = latestOf(local)
   const applied = isOvertaken(message, latest, turn) ? latest : own
-  const noted = applied && turn.replaced.existedBefore(hash, applied.stamp)
+  const noted = applied && turn.replaced.existedBefore(hash, applied.stamp, attempt.directStamp)
   const hasOthers = !live.every(isOwn)
   // This replica may have received the earlier siblings only together with the put's own version.
   return conflicts === 'siblings' ? hasOthers || noted === true : (noted ?? hasOthers)
@@ -74,17 +76,6 @@ function wasFirst(
 }
 
 /**
- * Whether the stored value comes from this same put, which its gateway first sent to the replicas directly
- * (gateway/direct-put.ts). In that case the put's context has the value's timestamp but not its dot, whereas
- * a context from a read has both.
- */
-function isFromDirectPut(local: StoredObject, { conflicts, context }: Put): boolean {
-  const [only] = local.siblings
-  if (conflicts !== 'last-write-wins' || context === undefined || only === undefined) return false
-  return only.stamp === context.stamp && !seen(context.clock, only.dot)
-}
-
-/**
  * Returns the timestamp of another delete that has reached a replica before the one in `copy`. The replica
  * reports it to the coordinator. Since write quorums overlap, at most one delete is first on all of its own.
  */
@@ -114,13 +105,9 @@ export function earlierValue(copy: StoredObject, local: StoredObject, wall: Mill
  * Whether a value with this timestamp, which a replica has reported, preceded a put that did not read first.
  * It must be later than `known`, the coordinator's latest version, and must not be one of the put's own.
  */
-export function isMissedValue(
-  { attempt, change, context }: Put,
-  stamp: Timestamp,
-  known: Timestamp,
-): boolean {
+export function isMissedValue({ attempt, change }: Put, stamp: Timestamp, known: Timestamp): boolean {
   if (attempt === undefined || change !== 'value') return false
-  return known < stamp && stamp < attempt.stamp && stamp !== context?.stamp
+  return known < stamp && stamp < attempt.stamp && stamp !== attempt.directStamp
 }
 
 /**

@@ -28,7 +28,7 @@ const details = fc.dictionary(detail, fc.oneof(fc.integer(), text, fc.boolean())
 const entry = fc.record({ actor: whole, counter: whole, time: u32 })
 const context = fc.record({ stamp: whole, clock })
 const actor = fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER })
-const attempt = fc.record({ number: actor, aloneUntil: millis, stamp: whole })
+const attempt = fc.record({ number: actor, aloneUntil: millis, stamp: whole, directStamp: whole })
 const optional = <T>(of: fc.Arbitrary<T>) => fc.option(of, { nil: undefined })
 const plain = (record: unknown) => Object.assign({}, record)
 

@@ -42,7 +42,8 @@ describe.each(['siblings', 'last-write-wins'] as const)('with %s', (conflicts) =
     expect(mustPut(world, 'cart', 'desk', { conflicts }).existed).toBe(true)
   })
 
-  test.each(seeds(1, 20))(
+  // In the last three, a second coordinator's version replaces a direct put's before the first one resumes.
+  test.each([...seeds(1, 20), 89, 347, 574])(
     'puts are accurate while all nodes pause and resume one by one (seed %i)',
     (seed) => {
       const [world, random] = [start(4 + (seed % 3), seed), seededRandom(seed, 5)]
