@@ -21,6 +21,7 @@ const files = {
   // PM2 stops a worker with SIGINT, after its replacement has reported that it is ready.
   'server.js': `
     import { createServer } from 'node:http'
+    import { Server } from 'node:net'
     import { Cluster } from 'ringspun'
     const cluster = await Cluster.open({ dir: './data', shared: true, nodes: 3, conflicts: 'last-write-wins' })
     const counts = cluster.bucket('counts')
@@ -38,11 +39,11 @@ const files = {
     })
     server.listen(${port}, '127.0.0.1', () => process.send('ready'))
     process.once('SIGINT', () => {
-      server.close(async () => {
+      // An HTTP server's own close() also resets the connections whose request it has yet to read.
+      Server.prototype.close.call(server, async () => {
         await cluster.close()
         process.exit()
       })
-      server.closeIdleConnections()
     })`,
   'ecosystem.config.cjs': `module.exports = { apps: [{
     name: 'shop', script: './server.js', exec_mode: 'cluster', instances: 4, wait_ready: true, kill_timeout: 10000, listen_timeout: 20000,

@@ -142,11 +142,12 @@ async function check(scenario, commit) {
   console.log(
     `  ${problems.length === 0 ? 'ok   ' : 'FAIL '} ${scenario} ${commit ?? nextVersion}: ${figures}`,
   )
+  // The summary of CI repeats the line after a failure.
+  for (const problem of problems.slice(0, 10)) console.log(`        ${problem}`)
   for (const [phase, byAction] of Object.entries(slowest)) {
     const times = Object.entries(byAction).map(([action, ms]) => `${action} ${ms}`)
     console.log(`        slowest in the ${phase}, in ms: ${times.sort().join(', ')}`)
   }
-  for (const problem of problems.slice(0, 10)) console.log(`        ${problem}`)
   if (problems.length === 0) return
   console.log(readFileSync(join(app, 'data/processes/log'), 'utf8').slice(-3_000))
   process.exitCode = 1

@@ -2,6 +2,7 @@
 
 import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
+import { Server } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { withBackend } from 'bullmq'
 import { Cluster } from 'ringspun'
@@ -150,8 +151,9 @@ server.listen(0, '127.0.0.1', () => {
   writeFileSync('port', String(server.address().port))
   process.send('ready')
 })
+// An HTTP server's own `close` also resets the connections whose request it has yet to read.
 process.once('SIGINT', () =>
-  server.close(async () => {
+  Server.prototype.close.call(server, async () => {
     for (const each of [worker, queue, cluster]) await each.close()
     process.exit()
   }),
