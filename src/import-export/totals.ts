@@ -91,11 +91,10 @@ export class Totals {
 
   private judgeLabeled(cells: Cells, labelAt: number, range: keyof Sums): Verdict {
     const numbers = cells.slice(labelAt + 1).filter(([, cell]) => readingsOf(cell).length > 0)
-    if (!numbers.some((each) => this.isSum(each, range))) return 'record'
-    const others = numbers.filter(
-      ([column, cell]) =>
-        !this.isSum([column, cell], range) &&
-        readingsOf(cell)[0]?.value !== this.columns.get(column)?.[range][0],
+    const notSums = numbers.filter((each) => !this.isSum(each, range))
+    if (notSums.length === numbers.length) return 'record'
+    const others = notSums.filter(
+      ([column, cell]) => readingsOf(cell)[0]?.value !== this.columns.get(column)?.[range][0],
     )
     if (others.length === 0) return 'totals'
     // Neighboring records often share a value, such as a year, so one record's totals must repeat it all.
