@@ -1,8 +1,9 @@
 // What a start loads, and what it leaves in the user's home. `bench -- start` measures its cost.
 
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { readdirSync } from 'node:fs'
 import { basename, join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 import { install } from '../../scripts/upgrades/releases.mjs'
 import { sharedDirectory } from '../processes/members.js'
@@ -32,6 +33,16 @@ test('an older Node.js is refused before anything is written', () => {
     const { Cluster } = await import(${entry})
     await Cluster.open({ dir: './data' }).catch(({ code }) => console.log(code))`
   expect([run(code, home), readdirSync(home)]).toEqual(['runtime-too-old', []])
+})
+
+test('the command line refuses an older Node.js with the remedy', () => {
+  const home = temporary()
+  const older = ['--import', 'data:text/javascript,delete Map.prototype.getOrInsertComputed']
+  const command = [fileURLToPath(new URL('../../dist/cli/main.cjs', import.meta.url)), 'buckets']
+  const options = { cwd: home, encoding: 'utf8' } as const
+  const { status, stderr } = spawnSync(process.execPath, [...older, ...command, '--dir', './data'], options)
+  expect([status, readdirSync(home)]).toEqual([69, []])
+  expect(stderr).toContain('use Node.js 26 or later')
 })
 
 test('a cluster without a directory writes no file, unless RINGSPUN_CACHE_DIR asks for it', () => {
