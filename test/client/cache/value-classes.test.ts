@@ -68,6 +68,10 @@ test.each(
       [{ seconds: 1 }, { milliseconds: 1e3 }, { microseconds: 1e6 }, { nanoseconds: 1e9 }].map((units) =>
         Temporal.Duration.from(units),
       ),
+    'Temporal times whose offsets differ by seconds': () =>
+      [-543_069_621n, -543_069_601n].map((at) => new Temporal.ZonedDateTime(at * 10n ** 9n, 'Pacific/Niue')),
+    'Temporal months': () => [1, 15].map((day) => new Temporal.PlainYearMonth(2020, 1, 'iso8601', day)),
+    'Temporal birthdays': () => [1972, 2020].map((year) => new Temporal.PlainMonthDay(1, 1, 'iso8601', year)),
     'Moment durations': () => [momentDuration('en'), momentDuration('de'), momentDuration('en', 0.0001)],
     decimals: () =>
       [{}, { rounding: 1 }, { precision: 3 }, { modulo: 9 }].map(

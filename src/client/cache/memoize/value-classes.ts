@@ -44,7 +44,7 @@ interface LuxonDuration extends LuxonValue {
 type Fields = Readonly<Record<string, unknown>>
 
 const luxonLocaleSettings = ['locale', 'numberingSystem', 'outputCalendar', 'weekSettings', 'specifiedLocale']
-const smallUnits = ['seconds', 'milliseconds', 'microseconds', 'nanoseconds']
+const temporalUnits = ['seconds', 'milliseconds', 'microseconds', 'nanoseconds', 'epochNanoseconds']
 const decimalSettings = ['precision', 'rounding', 'modulo', 'toExpNeg', 'toExpPos', 'minE', 'maxE']
 const bigSettings = ['DP', 'RM', 'NE', 'PE', 'strict']
 
@@ -86,10 +86,9 @@ export function valueClassOf(value: object): ValueClass | undefined {
     return { fields: fieldsOf.duration, settings: durationSettings(value as never) }
   if (isObjectId(value)) return { fields: objectIdFieldsOf(value) }
   const tag = Object.prototype.toString.call(value)
-  // Its `toJSON` merges the seconds with the smaller units.
-  if (tag === '[object Temporal.Duration]')
-    return { fields: fieldsOf.none, settings: pick(value as Fields, smallUnits) }
-  if (/^\[object (URL|Temporal\.\w+)\]$/.test(tag)) return { fields: fieldsOf.none }
+  if (tag.startsWith('[object Temporal.'))
+    return { fields: fieldsOf.none, settings: temporalSettings(value as never) }
+  if (tag === '[object URL]') return { fields: fieldsOf.none }
   const settings = decimalSettingsOf(value)
   return settings === undefined ? undefined : { fields: fieldsOf.decimal, settings }
 }
@@ -151,6 +150,11 @@ function dateTimeSettings({ zone, loc, invalidReason }: LuxonDateTime): unknown 
 function durationSettings(duration: LuxonDuration): unknown {
   const { matrix, loc, invalidReason } = duration
   return [sortedEntries(duration.toObject()), matrix, pick(loc, luxonLocaleSettings), invalidReason]
+}
+
+/** `toJSON` merges a duration's small units, rounds an offset to minutes, and omits a reference day or year. */
+function temporalSettings(value: Fields & { toString(options: object): string }): unknown {
+  return [value.toString({ calendarName: 'always' }), pick(value, temporalUnits).map(String)]
 }
 
 function pick(fields: Fields, names: readonly string[]): unknown[] {
