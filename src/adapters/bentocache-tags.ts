@@ -29,7 +29,7 @@ interface Tail {
 export class TagRecords {
   /** Whether an entry has shown that BentoCache can read a record in JSON. */
   private usesJson = false
-  /** The first unfinished set that may add each record. A read that added it first would cover that value. */
+  /** The first unfinished set that may add each record. A later call's record would cover that value. */
   private readonly adding = new Map<string, Promise<void>>()
 
   constructor(private readonly store: Store<string>) {}
@@ -51,11 +51,11 @@ export class TagRecords {
     if (tail === undefined) return stored
     const keys = tail.tags.map((tag) => prefix + recordPrefix + tag)
     const own = keys.filter((each) => !this.adding.has(each))
-    const added = this.addMissingRecords(keys, tail.createdAt).finally(() => {
+    const added = this.addMissingRecords(own, tail.createdAt).finally(() => {
       for (const each of own) this.adding.delete(each)
     })
     for (const each of own) this.adding.set(each, added)
-    return Promise.all([stored, added]).then(([isStored]) => isStored)
+    return Promise.all([stored, ...keys.map((each) => this.adding.get(each))]).then(([isStored]) => isStored)
   }
 
   private async setRecord(key: string, record: string, ttl: Millis | undefined): Promise<boolean> {
@@ -75,7 +75,7 @@ export class TagRecords {
 
   /** Without these records, the first read of the new value would invalidate it. */
   private async addMissingRecords(keys: readonly string[], createdAt: Millis): Promise<void> {
-    if (!(await this.store.mayEvict())) return
+    if (keys.length === 0 || !(await this.store.mayEvict())) return
     const found = await this.store.getMany(keys).catch(() => [])
     await Promise.all(keys.map((key, at) => found[at] ?? this.addRecord(key, createdAt - 1)))
   }

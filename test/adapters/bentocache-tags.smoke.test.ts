@@ -88,6 +88,15 @@ describe.each(Object.entries(sources))('on a %s', (_kind, newSource) => {
   })
 })
 
+test('two sets with a new tag both stay, even if the tier is slower for the first', async () => {
+  const delaysMs = [60]
+  const tier = { get: () => sleep(delaysMs.shift() ?? 0, undefined) }
+  const bento = bentoOn(cluster.cache('tiered', { tier }))
+  const set = (key: string) => bento.set({ key, value: 'new', tags: ['prices'] })
+  await Promise.all([set('lamp'), sleep(5).then(() => set('desk'))])
+  expect(await Promise.all(['lamp', 'desk'].map((key) => bento.get({ key })))).toEqual(['new', 'new'])
+})
+
 test('in a durable bucket, a deletion works with any serializer, and does not expire', async () => {
   const bento = bentoOn(cluster.bucket('durable', { exact: true }), { serializer })
   await bento.setForever({ key: 'lamp', value: 'old', tags: ['prices'] })
