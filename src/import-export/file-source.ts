@@ -21,13 +21,11 @@ import { mistakenFormatOf } from './mistaken-formats.js'
 import { EmptyKeyParts, findField, joinKey, keyFields, keyPartsIn } from './record-keys.js'
 import type { ImportSource, SourceLine } from './source.js'
 import { cellsOf } from './totals.js'
-import { TotalsFilter } from './totals-filter.js'
+import { TotalsFilter, type TotalsOptions } from './totals-filter.js'
 
 /** For JSON, `key` names the property that holds the key, and each whole object becomes a value. */
-export interface FileOptions extends CsvOptions {
+export interface FileOptions extends CsvOptions, TotalsOptions {
   readonly encoding?: string | undefined
-  /** What to do with a row of totals. By default, it is a fault. */
-  readonly totals?: 'skip' | 'keep' | undefined
 }
 
 interface KeyedValue {
@@ -46,7 +44,7 @@ export class FileSource implements ImportSource {
   private indexed: IndexedStrings | undefined
   private emptyParts = new EmptyKeyParts()
   private dumpWarning: string | undefined
-  private totals = new TotalsFilter(undefined)
+  private totals = new TotalsFilter({})
 
   constructor(
     private readonly source: Source,
@@ -58,7 +56,7 @@ export class FileSource implements ImportSource {
   async *lines(rules: BucketRules): AsyncGenerator<SourceLine> {
     const { source, options } = this
     this.emptyParts = new EmptyKeyParts()
-    this.totals = new TotalsFilter(options.totals)
+    this.totals = new TotalsFilter(options)
     const name = typeof source === 'string' ? source : 'standard input'
     const fault: Fault = (line, reason) => {
       const place = line === undefined ? name : `${name}, line ${line}`

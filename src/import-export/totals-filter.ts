@@ -1,65 +1,82 @@
-// Refuses or skips the rows of totals of one input (totals.ts).
+// Refuses the rows of totals of one input (totals.ts), unless the user has said what to do with them.
+//
+// Invariant: a row is left out only if the user has named its line, because a record can look like totals.
 
 import type { SourceLine } from './source.js'
-import { type Cells, isTopLabel, Totals, type Verdict } from './totals.js'
+import { type Cells, isTopLabel, Totals } from './totals.js'
 
-interface TopRow {
+export interface TotalsOptions {
+  /** The numbers of the lines whose totals are left out. */
+  readonly skippedTotals?: readonly number[] | undefined
+  /** Whether the other rows that look like totals are records. By default, they are faults. */
+  readonly keepsTotals?: boolean | undefined
+}
+
+interface Row {
+  /** Starts with `line N`. */
   readonly place: string
   readonly cells: Cells
   readonly line: () => SourceLine
-  readonly below: Totals
 }
-
-const fault =
-  'this looks like a row of totals: leave it out with --totals skip, or import it with --totals keep'
-const doubt =
-  'this may be a row of totals, but not all its numbers are sums: remove it from the file, or import it with --totals keep'
-const examplesMax = 5
 
 export class TotalsFilter {
   private readonly totals = new Totals()
   private isFirst = true
   /** A first row with a label may sum up the rows below it, so it waits for the end. */
-  private top: TopRow | undefined
-  private skipped = 0
-  private readonly examples: string[] = []
+  private top: { readonly row: Row; readonly below: Totals } | undefined
+  private readonly named: ReadonlySet<number>
+  private readonly skipped = new Set<number>()
 
-  constructor(private readonly mode: 'skip' | 'keep' | undefined) {}
+  constructor(private readonly options: TotalsOptions) {
+    this.named = new Set(options.skippedTotals)
+  }
 
   /** Returns undefined if the row is skipped or held back. */
   pass(place: string, cells: Cells, line: () => SourceLine): SourceLine | undefined {
-    if (this.mode === 'keep') return line()
+    if (this.options.keepsTotals && this.named.size === 0) return line()
     const isTop = this.isFirst && isTopLabel(cells)
     this.isFirst = false
-    const verdict = this.totals.check(cells)
-    if (isTop) {
-      this.top = { place, cells, line, below: new Totals() }
-      return undefined
+    const sums = this.top === undefined ? [this.totals] : [this.totals, this.top.below]
+    if (sums.some((each) => each.areTotals(cells)) && !this.keeps(place)) {
+      for (const each of sums) each.endGroup()
+      return this.leaveOut(place)
     }
-    if (verdict !== 'record') return this.leaveOut(place, verdict)
-    this.top?.below.check(cells)
-    return line()
-  }
-
-  end(): SourceLine[] {
-    const { top } = this
-    if (top === undefined) return []
-    const verdict = top.below.judge(top.cells)
-    const line = verdict === 'record' ? top.line() : this.leaveOut(top.place, verdict)
-    return line === undefined ? [] : ['entry' in line ? { ...line, wasHeldBack: true } : line]
-  }
-
-  private leaveOut(place: string, verdict: Verdict): SourceLine | undefined {
-    if (verdict === 'doubtful') return { place, fault: doubt }
-    if (this.mode === undefined) return { place, fault }
-    if (++this.skipped <= examplesMax) this.examples.push(place)
+    for (const each of sums) each.add(cells)
+    if (!isTop) return line()
+    this.top = { row: { place, cells, line }, below: new Totals() }
     return undefined
   }
 
-  get notes(): string[] {
-    const { skipped, examples } = this
-    return skipped === 0
-      ? []
-      : [`Skipped the totals on ${examples.join(', ')}${skipped > examplesMax ? ', ...' : ''}`]
+  end(): SourceLine[] {
+    const top = this.top && this.settleTop(this.top.row, this.top.below)
+    const fault = '--skip-totals names this line, but it has no row of totals'
+    const missing = [...this.named.difference(this.skipped)].map((at) => ({ place: `line ${at}`, fault }))
+    return top === undefined ? missing : [top, ...missing]
   }
+
+  private settleTop({ place, cells, line }: Row, below: Totals): SourceLine | undefined {
+    if (below.areTotals(cells) && !this.keeps(place)) return this.leaveOut(place)
+    const kept = line()
+    return 'entry' in kept ? { ...kept, wasHeldBack: true } : kept
+  }
+
+  private keeps(place: string): boolean {
+    return this.options.keepsTotals === true && !this.named.has(lineNumberOf(place))
+  }
+
+  private leaveOut(place: string): SourceLine | undefined {
+    const number = lineNumberOf(place)
+    if (this.named.has(number)) return void this.skipped.add(number)
+    const remedy = `leave it out with --skip-totals ${number}, or import it with --keep-totals`
+    return { place, fault: `this looks like a row of totals: ${remedy}` }
+  }
+
+  get notes(): string[] {
+    const { size } = this.skipped
+    return size === 0 ? [] : [`Skipped the totals on ${size} ${size === 1 ? 'line' : 'lines'}`]
+  }
+}
+
+function lineNumberOf(place: string): number {
+  return Number.parseInt(place.slice('line '.length), 10)
 }

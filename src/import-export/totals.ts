@@ -10,9 +10,6 @@ const label =
   /(?<!\p{L})(?:(?:sub|grand)?tot(?:als?|ale|ales|aal|alt|aux)|sum[ma]?|summ[ae]|som[am]|all|overall|(?:gesamt|zwischensumme|insgesamt)\p{L}*|razem|celkem|yhteensä|toplam|итого|всего)(?!\p{L})|[合总總小][計计]|합계/iu
 const amount = /^[-−+(]?\s*\p{Sc}?\s*-?\d[\d.,'’\s]*(?:\p{Sc}|%|[A-Z]{3})?\)?$/u
 
-/** A doubtful row has a label and a sum, but also a number that is no sum, so it may be a record. */
-export type Verdict = 'record' | 'doubtful' | 'totals'
-
 /** A cell's number, read with a decimal point or with a decimal comma, and the unit of its last digit. */
 interface Reading {
   readonly value: number
@@ -56,14 +53,14 @@ export class Totals {
   private readonly columns = new Map<number | string, Sums>()
   private readonly records = { all: 0, group: 0 }
 
-  /** Judges a row, and adds it to the sums if it is a record. */
-  check(cells: Cells): Verdict {
-    const verdict = this.judge(cells)
-    if (verdict !== 'record') {
-      for (const { group } of this.columns.values()) group.fill(0)
-      this.records.group = 0
-      return verdict
-    }
+  /** Starts the next group, after a row of totals. */
+  endGroup(): void {
+    for (const { group } of this.columns.values()) group.fill(0)
+    this.records.group = 0
+  }
+
+  /** Adds a record to the sums. */
+  add(cells: Cells): void {
     this.records.all++
     this.records.group++
     for (const [column, cell] of cells)
@@ -73,33 +70,27 @@ export class Totals {
         sums.all[at] = (sums.all[at] as number) + value
         sums.group[at] = (sums.group[at] as number) + value
       }
-    return verdict
   }
 
-  /** A row of totals has sums after a label, or starts with an empty cell and holds nothing but sums. */
-  judge(cells: Cells): Verdict {
+  /** A row of totals has a sum after a label, or starts with an empty cell and holds nothing but sums. */
+  areTotals(cells: Cells): boolean {
     const labelAt = cells.findIndex(([, cell]) => isLabel(cell))
     if (labelAt >= 0) {
-      const verdicts = [this.judgeLabeled(cells, labelAt, 'all'), this.judgeLabeled(cells, labelAt, 'group')]
-      return verdicts.includes('totals') ? 'totals' : verdicts.includes('doubtful') ? 'doubtful' : 'record'
+      const numbers = cells.slice(labelAt + 1).filter(([, cell]) => readingsOf(cell).length > 0)
+      return this.hasSum(numbers, 'all') || this.hasSum(numbers, 'group')
     }
-    if (this.records.all < 2 || !isBlank(cells[0]?.[1])) return 'record'
+    if (this.records.all < 2 || !isBlank(cells[0]?.[1])) return false
     const filled = cells.filter(([, cell]) => !isBlank(cell))
-    const areSums = filled.every((each) => this.isSum(each, 'all') || this.isSum(each, 'group'))
-    return filled.length > 0 && areSums ? 'totals' : 'record'
+    return filled.length > 0 && filled.every((each) => this.isSum(each, 'all') || this.isSum(each, 'group'))
   }
 
-  private judgeLabeled(cells: Cells, labelAt: number, range: keyof Sums): Verdict {
-    const numbers = cells.slice(labelAt + 1).filter(([, cell]) => readingsOf(cell).length > 0)
-    const notSums = numbers.filter((each) => !this.isSum(each, range))
-    if (notSums.length === numbers.length) return 'record'
-    const others = notSums.filter(
-      ([column, cell]) => readingsOf(cell)[0]?.value !== this.columns.get(column)?.[range][0],
-    )
-    if (others.length === 0) return 'totals'
+  private hasSum(numbers: Cells, range: keyof Sums): boolean {
+    const others = numbers.filter((each) => !this.isSum(each, range))
+    if (others.length === numbers.length) return false
     // Neighboring records often share a value, such as a year, so one record's totals must repeat it all.
-    const differs = this.records[range] < 2 && others.some(([column]) => this.columns.has(column))
-    return differs ? 'record' : 'doubtful'
+    const isRepeated = ([column, cell]: Cells[number]) =>
+      !this.columns.has(column) || readingsOf(cell)[0]?.value === this.columns.get(column)?.[range][0]
+    return this.records[range] > 1 || others.every(isRepeated)
   }
 
   /** The cells may have been rounded after they were added up. */

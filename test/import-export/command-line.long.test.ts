@@ -157,3 +157,18 @@ test(
   },
   msMax,
 )
+
+test(
+  'leaves out the totals on the lines that its refusal names',
+  async () => {
+    const { port } = await serve('--dir', temporary(), '--nodes', '1', '--partitions', '4')
+    const target = ['--bucket', 'sales', '--port', String(port), '--key', 'item']
+    const table = 'item,n\na,1\nb,2\nNorth total,3\nc,4\nd,5\nSouth total,9\n'
+    const written = (...flags: string[]) =>
+      JSON.parse(importing(table, ...target, '--json', ...flags).stdout).written
+    expect(importing(table, ...target).stderr).toMatch(/--skip-totals 4,.*--skip-totals 7,/s)
+    expect(importing(table, ...target, '--skip-totals', 'all').status).toBe(64)
+    expect([written('--skip-totals', '4,7'), written('--keep-totals')]).toEqual([4, 6])
+  },
+  msMax,
+)

@@ -25,14 +25,17 @@ test.each([
   ],
   ['without a label', 'item,n,price\na,1,5\nb,2,6\n,3,11\n', [4]],
   ['above the records', 'item,n\nTotal,30\na,10\nb,20\n', [2]],
+  ['above and below the records', 'item,n\nTotal,3\na,1\nb,2\nTotal,3\n', [5, 2]],
+  ['above the groups', 'item,n\nTotal,12\na,1\nb,2\nNorth total,3\nc,4\nd,5\nSouth total,9\n', [5, 8, 2]],
+  ['with a percentage', 'item,n,share\na,1,33%\nb,1,33%\nc,1,33%\nTotal,3,100%\n', [5]],
   ['in JSON', '{"item":"a","n":1.5}\n{"item":"b","n":2}\n{"item":"Total","n":3.5}\n', [3]],
 ])('a row of totals %s is refused, skipped or kept', async (_, text, lines) => {
   const found = await read(text, numbered)
   expect(faultsOf(found)).toEqual(lines.map((line) => `line ${line}`))
-  expect(await read(text, { ...numbered, totals: 'skip' })).toEqual(
+  expect(await read(text, { ...numbered, skippedTotals: lines })).toEqual(
     found.filter((each) => typeof each !== 'string'),
   )
-  const kept = await read(text, { ...numbered, totals: 'keep' })
+  const kept = await read(text, { ...numbered, keepsTotals: true })
   expect([kept.length, faultsOf(kept)]).toEqual([found.length, []])
 })
 
@@ -54,10 +57,9 @@ test.each([
   ['a company', 'name,n,price\nShell,2,10\nEsso,3,20\nTotal,5,17\n', 4],
   ['a subtotal with an average', 'item,n,price\na,1,4\nb,2,6\nNorth total,3,5\n', 4],
   ['a company after a blank cell', 'name,year,n\nShell,2024,\nTotal,2024,7\n', 3],
-])('%s with only one sum is refused, but never skipped', async (_, text, line) => {
+])('%s with only one sum is refused, unless it is kept', async (_, text, line) => {
   expect(faultsOf(await read(text, numbered))).toEqual([`line ${line}`])
-  expect(faultsOf(await read(text, { ...numbered, totals: 'skip' }))).toEqual([`line ${line}`])
-  expect(faultsOf(await read(text, { ...numbered, totals: 'keep' }))).toEqual([])
+  expect(faultsOf(await read(text, { ...numbered, keepsTotals: true }))).toEqual([])
 })
 
 test.each([
@@ -66,6 +68,15 @@ test.each([
   ['a repeated value', 'item,n,m\na,1,7\nb,2,7\nA total,3,7\nc,4,6\nC total,4,6\nTotal,7,9\n', [4, 6, 7]],
 ])('totals with %s are not imported as records', async (_, text, lines) => {
   expect(faultsOf(await read(text, numbered))).toEqual(lines.map((line) => `line ${line}`))
+})
+
+test('only a named line is skipped, and it must hold totals', async () => {
+  const text = 'name,n,price\nSoap,1,3\nMop,1,9\nColgate Total,2,4\nTotal,4,16\n'
+  const kept = await read(text, { key: 'name', skippedTotals: [5], keepsTotals: true })
+  expect(kept.map(({ key }) => key)).toEqual(['Soap', 'Mop', 'Colgate Total'])
+  expect(faultsOf(await read(text, { key: 'name', skippedTotals: [5] }))).toContain('line 4')
+  const misnamed = await read(text, { key: 'name', skippedTotals: [3, 9], keepsTotals: true })
+  expect([misnamed.length, faultsOf(misnamed)]).toEqual([6, ['line 3', 'line 9']])
 })
 
 test('a key is never taken for a sum', async () => {

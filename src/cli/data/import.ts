@@ -47,11 +47,12 @@ const fileOptions: readonly Option[] = [
   { name: 'row-number', help: 'use the position of each record as its key, starting at 1' },
   { name: 'last-wins', help: 'let a record replace a different one with the same key or row number' },
   {
-    name: 'totals',
-    value: 'MODE',
-    help: 'skip rows of totals, or keep them as records',
-    default: 'refuse them',
+    name: 'skip-totals',
+    value: 'LINE,...',
+    help: 'leave out the rows of totals on these lines',
+    isRepeatable: true,
   },
+  { name: 'keep-totals', help: 'import the other rows that look like totals as records' },
   {
     name: 'types',
     value: 'A=TYPE,...',
@@ -93,7 +94,7 @@ Valkey or Redis Cluster. Without FILE, the command reads standard input.
 A file is validated first. If any record is invalid, nothing is written. From standard input and
 from Redis, the valid records are imported and the others are listed. The exit code is 0 only if
 everything was imported. Different records with the same key, and rows of totals, are invalid
-unless --last-wins or --totals settles them.
+unless --last-wins, --skip-totals or --keep-totals settles them.
 
 Options:
 ${optionLines(options)}
@@ -198,8 +199,15 @@ function fileOptionsOf(given: Arguments): FileOptions {
     header,
     quotes: choiceOption(given, 'quotes', quotings),
     encoding: text('encoding'),
-    totals: choiceOption(given, 'totals', ['skip', 'keep'] as const),
+    skippedTotals: listOption(given, 'skip-totals').flatMap(lineNumbersOf),
+    keepsTotals: given['keep-totals'] === true,
   }
+}
+
+function lineNumbersOf(list: string): number[] {
+  if (/^\d+(?:, *\d+)*$/.test(list)) return list.split(',').map(Number)
+  const got = JSON.stringify(withoutCredentials(list))
+  throw new UsageError(`--skip-totals takes line numbers such as 4,7, got ${got}`)
 }
 
 /** Only a comma after a type ends a pair, so a column name may contain commas. */
