@@ -26,6 +26,7 @@ import {
   type PutFailed,
   type PutResponse,
   putForCoordinator,
+  setsOrDeletes,
 } from '../../core/protocol/write.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import { partitionOf, type Ring } from '../../core/ring/ring.js'
@@ -77,7 +78,6 @@ export function putByCoordinator(
     read: earlier.read,
     direct: earlier.direct,
     mayBeStored: earlier.mayBeStored === true,
-    fallbackSince: undefined,
     tried: [],
     attempt: 0,
     requests: [],
@@ -146,24 +146,29 @@ function tryNext(state: GatewayState, put: CoordinatedPut, turn: GatewayTurn): v
 }
 
 /**
- * Returns the primary to wait for instead of using `next`, a healthy fallback, which cannot tell whether the
- * key existed. Nodes that have paused together are not all reported as responsive at the same moment. The
- * primaries therefore get the time that any silent coordinator gets, counted from the fallback's recovery.
+ * Whether the pause of a key's primaries may be about to end, given them and the fallbacks that would take
+ * over. Nodes that pause or resume together are not all reported at the same moment, and a fallback cannot
+ * tell whether the key exists. The time counts from the last report, so a long outage delays only its first
+ * writes.
  */
+export function mayResumeSoon(state: GatewayState, nodes: readonly NodeId[], { now }: GatewayTurn): boolean {
+  return nodes.some((node) => now < (state.healthChangedAt[node] ?? 0) + coordinatorSilentMs)
+}
+
+/** Returns the primary to wait for instead of using `next`, a healthy fallback. */
 function awaitedPrimary(
   state: GatewayState,
   put: CoordinatedPut,
   next: NodeId,
   turn: GatewayTurn,
 ): NodeId | undefined {
-  const { n, hash, change } = put.envelope.message
-  const isPlain = (change === 'value' || change === 'delete') && put.read === undefined
-  if (n === 1 || !isPlain || isPrimaryOf(state, put, next)) return undefined
+  const { message } = put.envelope
+  if (message.n === 1 || !setsOrDeletes(message) || put.read !== undefined || isPrimaryOf(state, put, next))
+    return undefined
   const ring = state.ring as Ring
-  const primaries = preferenceList(ring, partitionOf(ring, hash)).slice(0, n)
+  const primaries = preferenceList(ring, partitionOf(ring, message.hash)).slice(0, message.n)
   if (!primaries.every((node) => acceptsWrites(state, node))) return undefined
-  put.fallbackSince ??= turn.now
-  return turn.now < put.fallbackSince + coordinatorSilentMs ? primaries[0] : undefined
+  return mayResumeSoon(state, [...primaries, next], turn) ? primaries[0] : undefined
 }
 
 function isPrimaryOf(
@@ -273,10 +278,7 @@ export function replaceIfFailed(state: GatewayState, pending: PendingAttempt, tu
   if (!mayTryAgain(put) || (isHealthy(state, coordinator) && !mayHaveForwarded(state, pending))) return false
   if (!put.tried.includes(coordinator)) put.tried.push(coordinator)
   const next = nextCoordinator(state, put)
-  if (next === undefined || !isHealthy(state, next)) {
-    put.fallbackSince = undefined
-    return false
-  }
+  if (next === undefined || !isHealthy(state, next)) return false
   if (awaitedPrimary(state, put, next, turn) !== undefined) return false
   put.mayBeStored = true
   addCoordinator(state, pending, next, turn)

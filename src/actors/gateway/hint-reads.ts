@@ -9,7 +9,7 @@ import type { NodeId, RequestId } from '../../base/units.js'
 import { singleAddress } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { HintFetched } from '../../core/protocol/hint.js'
-import type { Put } from '../../core/protocol/write.js'
+import { type Put, setsOrDeletes } from '../../core/protocol/write.js'
 import { countBits, noteHintFound, noteReadFailed } from '../../core/quorum/tally.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import { partitionOf, type Ring } from '../../core/ring/ring.js'
@@ -40,12 +40,12 @@ export function slotsWithHints(
 }
 
 /**
- * Whether a plain put must read the key to learn whether it existed. After a pause of several nodes, its
+ * Whether a put or delete must read the key to learn whether it existed. After a pause of several nodes, its
  * whole quorum may consist of fallbacks and of primaries that have yet to receive their hints.
  */
 export function mayMissHintedWrite(state: GatewayState, ring: Ring, put: Put, turn: GatewayTurn): boolean {
-  const { n, w, hash, change, returnPrevious } = put
-  if (ring.nodes.length <= n || n === 1 || 2 * w <= n || change !== 'value' || returnPrevious) return false
+  const { n, w, hash } = put
+  if (ring.nodes.length <= n || n === 1 || 2 * w <= n || !setsOrDeletes(put)) return false
   const list = preferenceList(ring, partitionOf(ring, hash))
   if (!list.some((node, slot) => slot < n && turn.hasHintsBeside(node, []))) return false
   const primaries = list.slice(0, n)

@@ -29,7 +29,10 @@ describe.each(['siblings', 'last-write-wins'] as const)('with %s', (conflicts) =
     expect(mustPut(world, 'cart', 'desk', { ...coordinated, coordinator: second, w: 3 }).existed).toBe(false)
   })
 
-  test('a put finds a value that two returning primaries have yet to receive as hints', () => {
+  test.each([
+    ['value', 'desk'],
+    ['delete', ''],
+  ])('a %s finds a value that two returning primaries have yet to receive as hints', (change, value) => {
     const world = start(5)
     const [first, second, last, ...fallbacks] = preference(world, 'cart')
     for (const node of [first, second]) world.pause(node, 1_000)
@@ -39,7 +42,7 @@ describe.each(['siblings', 'last-write-wins'] as const)('with %s', (conflicts) =
     world.pass(600)
     expect(Object.keys(hintsOf(world))).toHaveLength(2)
     world.pause(last, 20)
-    expect(mustPut(world, 'cart', 'desk', { conflicts }).existed).toBe(true)
+    expect(mustPut(world, 'cart', value, { conflicts, change }).existed).toBe(true)
   })
 
   // In the last three, a second coordinator's version replaces a direct put's before the first one resumes.
@@ -71,7 +74,7 @@ describe.each(['siblings', 'last-write-wins'] as const)('with %s', (conflicts) =
       const list = preference(world, 'cart')
       mustPut(world, 'cart', 'lamp', { conflicts, w: 3 })
       for (const primary of list.slice(0, 3)) {
-        world.network.clog(primary, 0, 900)
+        world.network.clog(primary, 0, 850)
         for (const fallback of list.slice(3)) world.network.clog(fallback, primary, 3_000)
       }
       world.client.get('cart', { conflicts })
@@ -79,14 +82,16 @@ describe.each(['siblings', 'last-write-wins'] as const)('with %s', (conflicts) =
       expect(mustPut(world, 'cart', value, { conflicts, ...options }).existed).toBe(true)
     })
 
-    test('goes to the fallbacks after 400 ms if its thread cannot reach any primary', () => {
+    test('waits for unreachable primaries only at the start of their outage', () => {
       const world = start(5)
       for (const primary of preference(world, 'cart').slice(0, 3)) world.network.cutLink(0, primary)
       world.client.get('cart', { conflicts })
       world.pass(700)
-      const calledAt = world.now()
-      mustPut(world, 'cart', value, { conflicts, ...options })
-      expect(world.now() - calledAt).toBeLessThan(500)
+      for (const msMax of [500, 20, 20]) {
+        const calledAt = world.now()
+        mustPut(world, 'cart', value, { conflicts, ...options })
+        expect(world.now() - calledAt).toBeLessThan(msMax)
+      }
     })
 
     test.each(seeds(1, 20))('is accurate while the responses after a pause arrive late (seed %i)', (seed) => {
@@ -110,7 +115,7 @@ describe.each(['siblings', 'last-write-wins'] as const)('with %s', (conflicts) =
     })
   })
 
-  test('a put whose primaries all hang goes to the fallbacks after 400 ms', () => {
+  test('a put whose primaries all hang goes to the fallbacks after 400 ms, and the next one at once', () => {
     const world = start(5)
     for (const node of preference(world, 'cart').slice(0, 3)) world.pause(node, 4_000)
     world.pass(600)
@@ -118,5 +123,8 @@ describe.each(['siblings', 'last-write-wins'] as const)('with %s', (conflicts) =
     mustPut(world, 'cart', 'lamp', { conflicts })
     expect(world.now() - calledAt).toBeGreaterThanOrEqual(400)
     expect(world.now() - calledAt).toBeLessThan(500)
+    const nextAt = world.now()
+    mustPut(world, 'cart', 'desk', { conflicts })
+    expect(world.now() - nextAt).toBeLessThan(20)
   })
 })
