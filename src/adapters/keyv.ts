@@ -94,7 +94,6 @@ function onKeyv6(keyv: KeyvStore, notify: () => void): void {
  */
 function guardNamespace(keyv: KeyvStore): void {
   let instances = 0
-  let isAssigned = false
   let namespace: string | undefined
   const refuse = (): never => {
     const owner = namespace ? `the namespace ${describe(namespace)}` : 'no namespace'
@@ -107,13 +106,11 @@ function guardNamespace(keyv: KeyvStore): void {
   const on = () => {
     // An instance of Keyv 6 that has no namespace would silently adopt that of the first.
     if (instances > 0 && namespace && keyv.hasMany !== undefined) refuse()
-    // Keyv 5 always assigns a namespace, so any listeners before that are the application's.
-    if (instances === 0 || isAssigned || keyv.hasMany !== undefined) instances++
+    instances++
     return keyv
   }
   const set = (given: string | undefined) => {
     if (instances > 1 && (given || '') !== (namespace || '')) refuse()
-    isAssigned = instances > 0
     namespace = given
   }
   Object.defineProperties(keyv, { on: { value: on }, namespace: { get: () => namespace, set } })

@@ -131,16 +131,6 @@ describe.each(['cache', 'bucket'] as const)('on a %s', (kind) => {
     await expectRefused(() => new Keyv({ store, namespace: 'orders' }), 'option-invalid')
     expect(await users.get('17')).toBe('ann')
   })
-
-  test("an application's own listener on a store does not count as a Keyv instance", async () => {
-    const store = keyvStore(newSource())
-    store.on('error', () => {})
-    const users = new Keyv({ store, namespace: 'first' })
-    users.namespace = 'users'
-    await users.set('17', 'ann')
-    await expectRefused(() => new Keyv({ store, namespace: 'orders' }), 'option-invalid')
-    expect(await users.get('17')).toBe('ann')
-  })
 })
 
 test.each([
