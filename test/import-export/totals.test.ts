@@ -70,13 +70,28 @@ test.each([
   expect(faultsOf(await read(text, numbered))).toEqual(lines.map((line) => `line ${line}`))
 })
 
-test('only a named line is skipped, and it must hold totals', async () => {
+test('exactly the named lines are skipped', async () => {
   const text = 'name,n,price\nSoap,1,3\nMop,1,9\nColgate Total,2,4\nTotal,4,16\n'
   const kept = await read(text, { key: 'name', skippedTotals: [5], keepsTotals: true })
   expect(kept.map(({ key }) => key)).toEqual(['Soap', 'Mop', 'Colgate Total'])
   expect(faultsOf(await read(text, { key: 'name', skippedTotals: [5] }))).toContain('line 4')
-  const misnamed = await read(text, { key: 'name', skippedTotals: [3, 9], keepsTotals: true })
-  expect([misnamed.length, faultsOf(misnamed)]).toEqual([6, ['line 3', 'line 9']])
+  const misnamed = await read(text, { key: 'name', skippedTotals: [9], keepsTotals: true })
+  expect([misnamed.length, faultsOf(misnamed)]).toEqual([5, ['--skip-totals 9']])
+})
+
+test('a grand total is skipped while its subtotals are kept', async () => {
+  const text = 'item,n\na,1\nb,2\nNorth total,3\nc,4\nd,5\nSouth total,9\nTotal,12\n'
+  const kept = await read(text, { key: 'item', skippedTotals: [8], keepsTotals: true })
+  expect(kept.map(({ key }) => key)).toEqual(['a', 'b', 'North total', 'c', 'd', 'South total'])
+})
+
+test.each([0, 2])('in a JSON array with an indent of %i, a number names one element', async (indent) => {
+  const rows = Object.entries({ Aim: 10, Crest: 20, 'Colgate Total': 30, Total: 60 })
+  const records = rows.map(([name, n]) => ({ name, n }))
+  const text = JSON.stringify(records, undefined, indent)
+  expect(await read(text, { key: 'name' })).toContainEqual(expect.stringContaining('--skip-totals 3,'))
+  const kept = await read(text, { key: 'name', skippedTotals: [4], keepsTotals: true })
+  expect(kept.map(({ key }) => key)).toEqual(['Aim', 'Crest', 'Colgate Total'])
 })
 
 test('a key is never taken for a sum', async () => {

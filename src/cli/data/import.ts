@@ -48,8 +48,8 @@ const fileOptions: readonly Option[] = [
   { name: 'last-wins', help: 'let a record replace a different one with the same key or row number' },
   {
     name: 'skip-totals',
-    value: 'LINE,...',
-    help: 'leave out the rows of totals on these lines',
+    value: 'N,...',
+    help: 'leave out these lines, or these elements of a JSON array',
     isRepeatable: true,
   },
   { name: 'keep-totals', help: 'import the other rows that look like totals as records' },
@@ -199,15 +199,15 @@ function fileOptionsOf(given: Arguments): FileOptions {
     header,
     quotes: choiceOption(given, 'quotes', quotings),
     encoding: text('encoding'),
-    skippedTotals: listOption(given, 'skip-totals').flatMap(lineNumbersOf),
+    skippedTotals: listOption(given, 'skip-totals').flatMap(rowNumbersOf),
     keepsTotals: given['keep-totals'] === true,
   }
 }
 
-function lineNumbersOf(list: string): number[] {
+function rowNumbersOf(list: string): number[] {
   if (/^\d+(?:, *\d+)*$/.test(list)) return list.split(',').map(Number)
   const got = JSON.stringify(withoutCredentials(list))
-  throw new UsageError(`--skip-totals takes line numbers such as 4,7, got ${got}`)
+  throw new UsageError(`--skip-totals takes numbers such as 4,7, got ${got}`)
 }
 
 /** Only a comma after a type ends a pair, so a column name may contain commas. */
