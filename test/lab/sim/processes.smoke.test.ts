@@ -79,6 +79,8 @@ const pinned = [
   7_602_944,
   // The hint that a late attempt at a delete left gave a key with a value a last event of delete.
   9_100_096,
+  // A `close` refused an update that had let a put of its key pass, as the guarantees allow.
+  8_810_310,
 ]
 
 describe.runIf(process.platform === 'linux')('the simulation of processes', () => {

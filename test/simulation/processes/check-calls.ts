@@ -111,13 +111,26 @@ function outlastsHang(call: Call, history: History, successes: readonly Call[]):
   })
 }
 
+/** An update gives up its place after a second, or when its client makes another kind of write to the key. */
+function mayHaveSteppedAside(call: Call, history: History): boolean {
+  const isUpdate = ({ name }: Call) => /update/i.test(name)
+  const passes = (other: Call) =>
+    other.client === call.client &&
+    other.space === call.space &&
+    other.key === call.key &&
+    other.writes !== undefined &&
+    !isUpdate(other) &&
+    call.start < other.start &&
+    other.start < call.end
+  return isUpdate(call) && (call.endedAt - call.startedAt > slackMs || history.calls.some(passes))
+}
+
 function isExcused(call: Call, history: History, plan: Plan): boolean {
   const { client, startedAt, endedAt, error } = call
   // `close` waits for the requests in flight, but not for loaders, locks or the next step of a call.
   if (client.leftAt <= endedAt && (call.boundMs !== undefined || client.leftAt <= startedAt)) return true
-  // Nor does it wait for an update whose function has run for a second, and may itself be awaiting `close`.
-  const isSlowUpdate = /update/i.test(call.name) && endedAt - startedAt > slackMs
-  if (client.leftAt <= endedAt && isSlowUpdate && error?.code === 'closed') return true
+  // Nor does it wait for an update that has let later writes pass, whose function may be awaiting `close`.
+  if (client.leftAt <= endedAt && error?.code === 'closed' && mayHaveSteppedAside(call, history)) return true
   // Nothing promises that a write takes less than the shortest `timeout` of a cluster.
   if (call.timeoutMs !== undefined && call.timeoutMs < slackMs) return true
   // A key's queue sheds nothing, so steady arrivals explain only conflicts and fixed deadlines.
