@@ -48,6 +48,14 @@ test('a delete invalidates nothing, here or in the tier, and reports its own res
   expect([await find(id), await find(other)]).toEqual([3, 2])
 })
 
+test('a delete does not report a result that another instance has deleted', async () => {
+  const { find } = await open()
+  const twin = new (class TwinId extends AccountId {})('a')
+  expect([await find(id), await find.delete(twin), await find(twin)]).toEqual([1, false, 2])
+  expect(await find.delete(id)).toBe(false)
+  expect([await find(id), await find.delete(id)]).toEqual([3, true])
+})
+
 test('a lost token causes a miss', async () => {
   const { cache, find } = await open()
   await find(id)

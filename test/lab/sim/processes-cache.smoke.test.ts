@@ -32,6 +32,8 @@ const pinned = [
   7_001_573,
   // Two processes that joined a key's waitlist within microseconds both wrote to the tier.
   9_100_095,
+  // A memoized delete reported a result whose token had been deleted.
+  8_810_481,
 ]
 
 describe.runIf(process.platform === 'linux')('a simulated cache', () => {

@@ -84,6 +84,22 @@ export class InstanceTokens<T> {
     }
   }
 
+  /** Whether the key has a result that no call can use, because its token has been deleted. Never rejects. */
+  async hasOrphan(dataKey: string, resultKey: string): Promise<boolean> {
+    const { entries, keys } = this.cache.context
+    try {
+      const stored = keys.storedKey(tokenKeyOf(dataKey))
+      const [token, result] = await Promise.all([
+        entries.read(stored),
+        entries.read(keys.storedKey(resultKey)),
+      ])
+      return result !== undefined && !resultTokenOf(token?.value, stored, true)?.isAmong(result.slots)
+    } catch {
+      // The deletes report an invalid key or a closed cluster.
+      return false
+    }
+  }
+
   /** How long a result may be used after its `ttl`, and how long it may exist after its call has started. */
   private resultTimes(options: CacheGetOptions): { readonly graceMs: Millis; readonly totalMs: Millis } {
     const { settings } = this.cache.context
