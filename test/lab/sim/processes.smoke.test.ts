@@ -81,6 +81,8 @@ const pinned = [
   9_100_096,
   // A `close` refused an update that had let a put of its key pass, as the guarantees allow.
   8_810_310,
+  // Slow updates ahead of a write took longer than its own timeout.
+  8_821_048,
 ]
 
 describe.runIf(process.platform === 'linux')('the simulation of processes', () => {

@@ -111,18 +111,29 @@ function outlastsHang(call: Call, history: History, successes: readonly Call[]):
   })
 }
 
+const isUpdate = ({ name }: Call): boolean => /update/i.test(name)
+
+function sharesQueue(call: Call, other: Call): boolean {
+  return other.client === call.client && other.space === call.space && other.key === call.key
+}
+
 /** An update gives up its place after a second, or when its client makes another kind of write to the key. */
 function mayHaveSteppedAside(call: Call, history: History): boolean {
-  const isUpdate = ({ name }: Call) => /update/i.test(name)
   const passes = (other: Call) =>
-    other.client === call.client &&
-    other.space === call.space &&
-    other.key === call.key &&
+    sharesQueue(call, other) &&
     other.writes !== undefined &&
     !isUpdate(other) &&
     call.start < other.start &&
     other.start < call.end
   return isUpdate(call) && (call.endedAt - call.startedAt > slackMs || history.calls.some(passes))
+}
+
+/** Whether the call's own `timeout` ended while an earlier update of its key had yet to succeed. */
+function expiresBehindUpdate(call: Call, history: History): boolean {
+  const isAhead = (other: Call) =>
+    sharesQueue(call, other) && isUpdate(other) && other.start < call.start && call.end < other.end
+  const hasExpired = call.timeoutMs !== undefined && call.error?.code === 'expired'
+  return hasExpired && history.calls.some((other) => isAhead(other) && other.outcome === 'ok')
 }
 
 function isExcused(call: Call, history: History, plan: Plan): boolean {
@@ -133,6 +144,8 @@ function isExcused(call: Call, history: History, plan: Plan): boolean {
   if (client.leftAt <= endedAt && error?.code === 'closed' && mayHaveSteppedAside(call, history)) return true
   // Nothing promises that a write takes less than the shortest `timeout` of a cluster.
   if (call.timeoutMs !== undefined && call.timeoutMs < slackMs) return true
+  // Slow functions can fill any fixed timeout. `isLate` checks that their queue keeps moving.
+  if (expiresBehindUpdate(call, history)) return true
   // A key's queue sheds nothing, so steady arrivals explain only conflicts and fixed deadlines.
   const isFixed = (call.boundMs ?? call.timeoutMs ?? plan.options.timeout) !== undefined
   const isShed = !isFixed && error?.code === 'overloaded'
