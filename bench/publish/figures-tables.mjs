@@ -123,8 +123,10 @@ function cacheAsideTable({ rows, breakEven }) {
       ...['CPU µs', 'median µs'].flatMap((key) => [own[key], redis[at][key]]).map(number),
     ]),
   )
-  if (breakEven.every((one) => one['break-even'] === '0%')) return table
-  const ratios = breakEven.map((one) => `${one['break-even']} for a ${one.value}`).join(', and ')
+  // At 0%, ringspun takes less CPU time whatever the hit ratio.
+  const crossing = breakEven.filter((one) => one['break-even'] !== '0%')
+  if (crossing.length === 0) return table
+  const ratios = crossing.map((one) => `${one['break-even']} for a ${one.value}`).join(', and ')
   return `${table}\n\nBy interpolation, the CPU times are equal at a hit ratio of ${ratios}.`
 }
 
