@@ -152,7 +152,7 @@ function durationSettings(duration: LuxonDuration): unknown {
   return [sortedEntries(duration.toObject()), matrix, pick(loc, luxonLocaleSettings), invalidReason]
 }
 
-/** `toJSON` merges a duration's small units, rounds an offset to minutes, and omits a reference day or year. */
+/** `toJSON` merges a duration's small units, rounds offsets to minutes, and omits reference dates. */
 function temporalSettings(value: Fields & { toString(options: object): string }): unknown {
   return [value.toString({ calendarName: 'always' }), pick(value, temporalUnits).map(String)]
 }
