@@ -1,8 +1,17 @@
-// A put needs only w healthy nodes, whichever nodes were slow when it started.
+// A put needs only w healthy nodes, whichever nodes were slow when it started, unless a majority of its
+// primaries stays paused.
 
 import { expect, test } from 'vitest'
 import { randomBelow, seededRandom, shuffled } from '../../../dist/base/random.js'
-import { answerOf, drainHints, hintsOf, preference, startWorld, valuesAtEach } from '../../lab/sim/helpers.js'
+import {
+  answerOf,
+  drainHints,
+  hintsOf,
+  preference,
+  separate,
+  startWorld,
+  valuesAtEach,
+} from '../../lab/sim/helpers.js'
 import { seeds } from '../../support/runs.js'
 
 test.each(seeds(1, 100))('puts with w = 3 succeed once three of five nodes are healthy (seed %i)', (seed) => {
@@ -10,7 +19,8 @@ test.each(seeds(1, 100))('puts with w = 3 succeed once three of five nodes are h
   const world = startWorld({ seed, nodes: 5 })
   const nodes = shuffled([1, 2, 3, 4, 5], random)
   const [blocked, others] = [nodes.slice(0, 2), nodes.slice(2)]
-  for (const node of blocked) world.pause(node, 15_000)
+  world.pause(blocked[0], 15_000)
+  for (let thread = 0; thread <= 5; thread++) if (thread !== blocked[1]) separate(world, thread, blocked[1])
   world.pass(1_000)
   const keys = Array.from({ length: 30 }, (_, at) => `key ${at}`)
   const requests = keys.map((key, at) => {
@@ -30,6 +40,7 @@ test.each(seeds(1, 100))('puts with w = 3 succeed once three of five nodes are h
     const missed = keys.filter((key) => preference(world, key).slice(0, 3).includes(node))
     expect(hints).toBeGreaterThanOrEqual(missed.length)
   }
+  world.network.healAll()
   world.pass(15_000)
   drainHints(world)
   for (const key of keys) expect(valuesAtEach(world, key)).toEqual([['value'], ['value'], ['value']])

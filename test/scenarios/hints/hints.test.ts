@@ -126,8 +126,9 @@ describe('when two of the three primaries are down', () => {
       })
     }
     expect(valuesAtEach(world, key)).toEqual([['v4'], ['v4'], ['v4']])
-    // Without pw, fallbacks take the writes of slow primaries.
-    mustPut(world, key, 'sloppy', { w: 3, conflicts: 'last-write-wins' })
+    // Without pw, fallbacks take the writes of slow primaries, unless the put needs those for a majority.
+    mustPut(world, key, 'sloppy', { w: 1, conflicts: 'last-write-wins' })
+    world.pass(5)
     expect(Object.keys(hintsOf(world)).length).toBe(2)
   })
 
