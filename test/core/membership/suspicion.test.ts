@@ -3,7 +3,7 @@
 // without outstanding requests is not checked.
 
 import { describe, expect, it } from 'vitest'
-import { probeMsMax, Suspicion, silenceMs } from '../../../dist/core/membership/suspicion.js'
+import { probeMs, probeMsMax, Suspicion, silenceMs } from '../../../dist/core/membership/suspicion.js'
 
 /**
  * Runs the detector to the time `until`. Returns the times at which it sent a probe, and at which it began to
@@ -26,7 +26,7 @@ describe('a node with an outstanding request', () => {
     suspicion.noteRequest(2, 1_100)
     const { probes, changes } = run(suspicion, 1_000, 20_000)
     expect(probes[0]).toBe(1_000 + silenceMs)
-    expect(changes).toEqual([1_000 + 2 * silenceMs])
+    expect(changes).toEqual([1_500])
     const pauses = probes.slice(1).map((at, i) => at - (probes[i] as number))
     expect(Math.max(...pauses)).toBe(probeMsMax)
     expect([...pauses].sort((a, b) => a - b)).toEqual(pauses)
@@ -38,15 +38,15 @@ describe('a node with an outstanding request', () => {
 
   it('that responds in time, or responds to the probe, is not suspected', () => {
     const suspicion = new Suspicion()
-    for (let at = 0; at < 10_000; at += 200) {
+    for (let at = 0; at < 10_000; at += 100) {
       suspicion.noteRequest(2, at)
-      expect(run(suspicion, at, at + 199).probes).toEqual([])
+      expect(run(suspicion, at, at + 99).probes).toEqual([])
       expect(suspicion.clear(2)).toBe(false)
     }
     suspicion.noteRequest(2, 10_000)
-    expect(run(suspicion, 10_000, 10_300)).toEqual({ probes: [10_250], changes: [] })
+    expect(run(suspicion, 10_000, 10_499)).toEqual({ probes: [10_100], changes: [] })
     expect(suspicion.clear(2)).toBe(false)
-    expect(run(suspicion, 10_300, 60_000)).toEqual({ probes: [], changes: [] })
+    expect(run(suspicion, 10_499, 60_000)).toEqual({ probes: [], changes: [] })
   })
 
   it('is probed first, not suspected, after the sender itself was paused', () => {
@@ -55,7 +55,7 @@ describe('a node with an outstanding request', () => {
     const probed: number[] = []
     expect(suspicion.probeSilent(60_000, (node) => probed.push(node))).toBe(false)
     expect(probed).toEqual([2])
-    expect(suspicion.nextDue()).toBe(60_000 + silenceMs)
+    expect(suspicion.nextDue()).toBe(60_000 + probeMs)
   })
 })
 
