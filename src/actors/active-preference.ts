@@ -8,6 +8,7 @@
 import type { NodeId } from '../base/units.js'
 import type { Address } from '../core/protocol/address.js'
 import type { NodeView } from '../core/protocol/nodes.js'
+import type { Put } from '../core/protocol/write.js'
 import { startCountOf } from './actor.js'
 
 /** An actor's view of the nodes, indexed by node ID. */
@@ -87,6 +88,20 @@ export function primariesReached(known: KnownNodes, list: readonly NodeId[], n: 
     if (node === known.self.node || acceptsWrites(known, node)) reached++
   }
   return reached
+}
+
+/**
+ * Returns how many primaries must take part in a write before any fallback does. A pause is no failure: until
+ * a primary fails, a majority quorum consists of primaries. It then overlaps the last write's quorum, and
+ * can tell whether the key existed. Exact writes have stricter rules of their own.
+ */
+export function majorityNeeded(known: KnownNodes, list: readonly NodeId[], { n, w, exact }: Put): number {
+  if (exact || list.length < n || 2 * w <= n) return 0
+  for (let slot = 0; slot < n; slot++) {
+    const node = list[slot] as NodeId
+    if (!isHealthy(known, node) && known.nodes[node]?.state !== 'slow') return 0
+  }
+  return (n >> 1) + 1
 }
 
 /** Counts the nodes of the active preference list that would accept a write, from 0 to n. */

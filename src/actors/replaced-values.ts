@@ -22,13 +22,10 @@ export class ReplacedValues {
     this.replacedStamps[at] = replaced
   }
 
-  /**
-   * Whether the key had a value before the version with this timestamp, or undefined if that is unknown. A
-   * value with the timestamp `ignored` does not count.
-   */
-  existedBefore(hash: number, stamp: Timestamp, ignored: Timestamp = 0): boolean | undefined {
+  /** Returns the timestamp of the value that this version replaced, 0 for none, or undefined if unknown. */
+  replacedBy(hash: number, stamp: Timestamp): Timestamp | undefined {
     const at = hash & (entries - 1)
     if (this.hashes[at] !== (hash | 0) || this.stamps[at] !== stamp) return undefined
-    return this.replacedStamps[at] !== 0 && this.replacedStamps[at] !== ignored
+    return this.replacedStamps[at]
   }
 }

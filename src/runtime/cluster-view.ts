@@ -57,6 +57,8 @@ export class ClusterView {
       const known = this.announced?.nodes.find(({ node }) => node === view.node)
       const isSame = known?.generation === view.generation
       if (!isSame || (view.state !== 'up' && view.state !== 'slow')) this.router.suspicion.clear(view.node)
+      else if (known.state === 'slow' && view.state === 'up')
+        this.router.suspicion.restart(view.node, this.router.clock.now)
     }
     this.announced = message
     this.broadcast({ ...news, message: this.withSuspicions(message) })

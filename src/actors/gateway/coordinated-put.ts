@@ -26,7 +26,6 @@ import {
   type PutFailed,
   type PutResponse,
   putForCoordinator,
-  setsOrDeletes,
 } from '../../core/protocol/write.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import { partitionOf, type Ring } from '../../core/ring/ring.js'
@@ -35,10 +34,10 @@ import type { Context, Timestamp } from '../../core/versions/object.js'
 import { join } from '../../core/versions/vector.js'
 import { nextWriteTimestamp } from '../../core/versions/write.js'
 import {
-  acceptsWrites,
   coordinatorOf,
   hasDiedOrRestarted,
   isHealthy,
+  majorityNeeded,
   primariesReached,
 } from '../active-preference.js'
 import { fullAmong, type GatewayTurn, startCountOf } from '../actor.js'
@@ -140,44 +139,8 @@ function tryNext(state: GatewayState, put: CoordinatedPut, turn: GatewayTurn): v
   const isNamed = put.direct !== undefined && put.tried.length === 0
   const coordinator =
     (isNamed ? undefined : responsiveCoordinator(state, put, turn)) ?? nextCoordinator(state, put)
-  if (coordinator === undefined) return refuseUnavailable(state, put, turn)
-  const paused = put.tried.length === 0 ? awaitedPrimary(state, put, coordinator, turn) : undefined
-  attempt(state, put, paused ?? coordinator, turn)
-}
-
-/**
- * Whether the pause of a key's primaries may be about to end, given them and the fallbacks that would take
- * over. Nodes that pause or resume together are not all reported at the same moment, and a fallback cannot
- * tell whether the key exists. The time counts from the last report, so a long outage delays only its first
- * writes.
- */
-export function mayResumeSoon(state: GatewayState, nodes: readonly NodeId[], { now }: GatewayTurn): boolean {
-  return nodes.some((node) => now < (state.healthChangedAt[node] ?? 0) + coordinatorSilentMs)
-}
-
-/** Returns the primary to wait for instead of using `next`, a healthy fallback. */
-function awaitedPrimary(
-  state: GatewayState,
-  put: CoordinatedPut,
-  next: NodeId,
-  turn: GatewayTurn,
-): NodeId | undefined {
-  const { message } = put.envelope
-  if (message.n === 1 || !setsOrDeletes(message) || put.read !== undefined || isPrimaryOf(state, put, next))
-    return undefined
-  const ring = state.ring as Ring
-  const primaries = preferenceList(ring, partitionOf(ring, message.hash)).slice(0, message.n)
-  if (!primaries.every((node) => acceptsWrites(state, node))) return undefined
-  return mayResumeSoon(state, [...primaries, next], turn) ? primaries[0] : undefined
-}
-
-function isPrimaryOf(
-  { ring }: GatewayState,
-  { envelope: { message } }: CoordinatedPut,
-  node: NodeId,
-): boolean {
-  const slot = ring === undefined ? -1 : preferenceList(ring, partitionOf(ring, message.hash)).indexOf(node)
-  return slot >= 0 && slot < message.n
+  if (coordinator === undefined) refuseUnavailable(state, put, turn)
+  else attempt(state, put, coordinator, turn)
 }
 
 /**
@@ -197,16 +160,20 @@ function nextCoordinator(state: GatewayState, put: CoordinatedPut): NodeId | und
   const { message } = put.envelope
   if (ring === undefined) return undefined
   const list = preferenceList(ring, partitionOf(ring, message.hash))
-  const candidates = needsEveryPrimary(state, list, message) ? list.slice(0, message.n) : list
+  const candidates = needsPrimary(state, list, put) ? list.slice(0, message.n) : list
   const preferred = sharesCoordinator(message, put.read) ? 0 : message.coordinator
   return coordinatorOf(state, candidates, message.n, preferred, put.tried)
 }
 
 /**
  * Whether the put must wait for its primaries even if they are all slow. A fallback that coordinated it would
- * take the slot of one of them, and then miss the quorum.
+ * take the slot of one of them, and then miss the majority or `pw`.
  */
-function needsEveryPrimary(state: GatewayState, list: readonly NodeId[], { n, pw, dw }: Put): boolean {
+function needsPrimary(state: GatewayState, list: readonly NodeId[], put: CoordinatedPut): boolean {
+  const { message } = put.envelope
+  const { n, pw, dw } = message
+  const haveAllRefused = put.requests.length === 0 && put.tried.length >= n
+  if (!haveAllRefused && majorityNeeded(state, list, message) > 0) return true
   if (pw === 0) return false
   const reached = primariesReached(state, list, n)
   return reached > 0 && Math.max(pw, dw) >= reached
@@ -279,7 +246,6 @@ export function replaceIfFailed(state: GatewayState, pending: PendingAttempt, tu
   if (!put.tried.includes(coordinator)) put.tried.push(coordinator)
   const next = nextCoordinator(state, put)
   if (next === undefined || !isHealthy(state, next)) return false
-  if (awaitedPrimary(state, put, next, turn) !== undefined) return false
   put.mayBeStored = true
   addCoordinator(state, pending, next, turn)
   return true
@@ -301,8 +267,13 @@ export function addCoordinator(
  * Whether the coordinator is no longer a primary, and so may have forwarded the put to one. The gateway knows
  * neither which primary that is nor whether it has died.
  */
-function mayHaveForwarded(state: GatewayState, { wasPrimary, coordinator, put }: PendingAttempt): boolean {
-  return wasPrimary && state.ring !== undefined && !isPrimaryOf(state, put, coordinator)
+function mayHaveForwarded(
+  { ring }: GatewayState,
+  { wasPrimary, coordinator, envelope }: PendingAttempt,
+): boolean {
+  if (!wasPrimary || ring === undefined) return false
+  const { hash, n } = envelope.message
+  return !preferenceList(ring, partitionOf(ring, hash)).slice(0, n).includes(coordinator)
 }
 
 export const attemptKind: RequestKind<PendingAttempt> = {

@@ -9,13 +9,12 @@ import type { NodeId, RequestId } from '../../base/units.js'
 import { singleAddress } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { HintFetched } from '../../core/protocol/hint.js'
-import { type Put, setsOrDeletes } from '../../core/protocol/write.js'
-import { countBits, noteHintFound, noteReadFailed } from '../../core/quorum/tally.js'
+import { noteHintFound, noteReadFailed } from '../../core/quorum/tally.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import { partitionOf, type Ring } from '../../core/ring/ring.js'
 import { merge } from '../../core/versions/merge.js'
 import { decodeObject } from '../../core/versions/object-codec.js'
-import { isAlive, isHealthy, readableFallbacks } from '../active-preference.js'
+import { readableFallbacks } from '../active-preference.js'
 import type { GatewayTurn } from '../actor.js'
 import { settleRead } from './read-verdict.js'
 import type { GatewayState, HintRead, PendingRead } from './state.js'
@@ -37,25 +36,6 @@ export function slotsWithHints(
     if (turn.hasHintsBeside(replicas[slot] as NodeId, passedOver)) slots |= 1 << slot
   }
   return slots
-}
-
-/**
- * Whether a put or delete must read the key to learn whether it existed. After a pause of several nodes, its
- * whole quorum may consist of fallbacks and of primaries that have yet to receive their hints.
- */
-export function mayMissHintedWrite(state: GatewayState, ring: Ring, put: Put, turn: GatewayTurn): boolean {
-  const { n, w, hash } = put
-  if (ring.nodes.length <= n || n === 1 || 2 * w <= n || !setsOrDeletes(put)) return false
-  const list = preferenceList(ring, partitionOf(ring, hash))
-  if (!list.some((node, slot) => slot < n && turn.hasHintsBeside(node, []))) return false
-  const primaries = list.slice(0, n)
-  const unhealthy = primaries.reduce(
-    (slots, node, slot) => slots | (isHealthy(state, node) ? 0 : 1 << slot),
-    0,
-  )
-  const hinted = slotsWithHints(primaries, turn)
-  const hasReturned = (hinted & ~unhealthy) !== 0
-  return hasReturned && countBits(hinted | unhealthy) >= w && primaries.every((node) => isAlive(state, node))
 }
 
 /**

@@ -6,8 +6,8 @@
 
 import type { Incarnation, Millis } from '../../base/units.js'
 import { expiryTime, type Put } from '../../core/protocol/write.js'
-import { isSamePut, isSeriesEntry } from '../../core/versions/attempts.js'
-import { latestOf } from '../../core/versions/merge.js'
+import { isFirstAttempt, isSamePut, isSeriesEntry } from '../../core/versions/attempts.js'
+import { byDot, latestOf } from '../../core/versions/merge.js'
 import type { Dot, Sibling, StoredObject, Timestamp } from '../../core/versions/object.js'
 import { tryDecodeObject } from '../../core/versions/object-codec.js'
 import { contextOf, liveSiblings } from '../../core/versions/read.js'
@@ -29,24 +29,32 @@ export function existedBefore(message: Put, local: StoredObject | undefined, tur
   if (change === 'delete' && live.length === 0)
     return own !== undefined && (conflicts === 'last-write-wins' || wasFirst(message, own, local, wall))
   const applied = isOvertaken(message, latest, turn) ? latest : own
-  const noted = applied && turn.replaced.existedBefore(hash, applied.stamp, attempt.directStamp)
-  const hasOthers = !live.every(isOwn)
-  // This replica may have received the earlier siblings only together with the put's own version.
-  return conflicts === 'siblings' ? hasOthers || noted === true : (noted ?? hasOthers)
+  const replaced = applied && turn.replaced.replacedBy(hash, applied.stamp)
+  const hadNone = replaced === 0 || replaced === attempt.directStamp
+  if (change === 'delete' && conflicts === 'last-write-wins') return !hadNone
+  // The first coordinator may have missed a value that its version has replaced here. The versions of the
+  // put's attempts are no earlier than its timestamp.
+  return !live.every(isOwn) || (replaced !== undefined && !hadNone && replaced < attempt.stamp)
 }
 
 /**
- * Returns the dot of a last-write-wins version, which has no field for the attempt. A delete that removes a
- * value uses its attempt as the actor, so a retry that finds the tombstone knows that the key existed.
+ * Returns the dot of a last-write-wins version, which has no field for the attempt. A put that creates the
+ * key and a delete that removes its value use their attempt as the actor, so a retry that finds the version
+ * knows whether the key existed.
  */
 export function lastWriteDot(
-  { attempt, change }: Put,
+  message: Put,
   event: Dot,
   local: StoredObject | undefined,
-  wall: Millis,
+  turn: VnodeTurn,
 ): Dot {
-  if (change !== 'delete' || attempt === undefined || local === undefined) return event
-  return liveSiblings(local, wall).length > 0 ? { actor: attempt.number, counter: event.counter } : event
+  const { attempt, change } = message
+  if (attempt === undefined) return event
+  const changesExistence =
+    change === 'delete'
+      ? local !== undefined && liveSiblings(local, expiryTime(message, turn.wall)).length > 0
+      : !existedBefore(message, local, turn)
+  return changesExistence ? { actor: attempt.number, counter: event.counter } : event
 }
 
 function attemptOf({ dot }: Sibling): Incarnation {
@@ -86,28 +94,30 @@ export function rivalDelete(copy: StoredObject, local: StoredObject): Timestamp 
 }
 
 /**
- * Returns the timestamp of the latest value that a replica had before the put in `copy`, unless the copy
- * contains that value. The replica reports it to the coordinator, which may have missed that write.
+ * Returns the timestamp of a value that a replica has and that `copy` lacks, if possible the latest one
+ * before the put. The replica reports it to the coordinator, which may have missed that write.
  */
-export function earlierValue(copy: StoredObject, local: StoredObject, wall: Millis): Timestamp | undefined {
+export function otherValue(copy: StoredObject, local: StoredObject, wall: Millis): Timestamp | undefined {
   const own = latestOf(copy)
-  let latest: Timestamp | undefined
+  let earlier: Timestamp | undefined
+  let later: Timestamp | undefined
   for (const sibling of liveSiblings(local, wall)) {
-    const isOwn = sibling.dot.attempt !== undefined && isFrom(attemptOf(own), sibling)
-    if (isOwn || sibling.stamp >= own.stamp || copy.siblings.some(({ stamp }) => stamp === sibling.stamp))
-      continue
-    latest = Math.max(latest ?? 0, sibling.stamp)
+    const { stamp } = sibling
+    if (isFrom(attemptOf(own), sibling) || copy.siblings.some((each) => byDot(each, sibling) === 0)) continue
+    if (stamp < own.stamp) earlier = Math.max(earlier ?? 0, stamp)
+    else later = stamp
   }
-  return latest
+  return earlier ?? later
 }
 
 /**
- * Whether a value with this timestamp, which a replica has reported, preceded a put that did not read first.
- * It must be later than `known`, the coordinator's latest version, and must not be one of the put's own.
+ * Whether a value with this timestamp, which a replica has reported, shows that the key existed before a put
+ * that did not read first. It must be later than `known`, the coordinator's latest version. For a retry, it
+ * may be the version of another attempt, which a replica reports only if that attempt has found a value.
  */
 export function isMissedValue({ attempt, change }: Put, stamp: Timestamp, known: Timestamp): boolean {
-  if (attempt === undefined || change !== 'value') return false
-  return known < stamp && stamp < attempt.stamp && stamp !== attempt.directStamp
+  if (attempt === undefined || change !== 'value' || stamp === attempt.directStamp) return false
+  return known < stamp && (stamp < attempt.stamp || !isFirstAttempt(attempt.number))
 }
 
 /**

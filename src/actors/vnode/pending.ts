@@ -38,6 +38,10 @@ export interface PendingPut {
   hintsRetried: number
   /** The slots of an exact put whose hints are stored only once its outcome is known. */
   hintsDeferred: number
+  /** The slots of paused primaries, which get a fallback only once a majority has the version. */
+  heldSlots: number
+  /** Whether a primary has refused or lost the version, or the gateway has found one to have failed. */
+  hasFailedPrimary: boolean
   /** The new version, and the deadline for messages that carry it. */
   readonly encoded: Uint8Array
   readonly transitDeadline: Millis

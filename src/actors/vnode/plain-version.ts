@@ -56,7 +56,7 @@ export function newVersion(
   if (conflicts === 'siblings') {
     const { actor, counter, line } = inLine(state.lineEnds, event, local, context)
     dot = createDot(actor, counter, line, attempt?.number)
-  } else dot = lastWriteDot(message, event, local, expiryTime(message, turn.wall))
+  } else dot = lastWriteDot(message, event, local, turn)
   const deleted = message.change === 'delete'
   const expires = message.keepExpiry ? earliestExpiry(local, expiryTime(message, turn.wall)) : message.expires
   const sibling: Sibling = {

@@ -6,7 +6,7 @@
 
 import { refusalCodes } from '../../actors/vnode/operations.js'
 import { decodeOutcomes, encodeSequence, mayBeStep, sequenceLengthMax } from '../../core/crdt/sequence.js'
-import type { Put, PutResponse } from '../../core/protocol/write.js'
+import { type Put, type PutResponse, setsOrDeletes } from '../../core/protocol/write.js'
 import { wall } from '../../runtime/threads/clock.js'
 import type { PutOutcome } from '../requests/queued-write.js'
 import { withValue } from './make-put.js'
@@ -32,9 +32,10 @@ function haveSameNeeds(a: Put, b: Put): boolean {
 }
 
 /** True for a blind write: a put or delete that replaces the key's value without reading it. */
-function isOverwrite({ change, conflicts, condition, keepExpiry, returnPrevious, context }: Put): boolean {
+function isOverwrite(put: Put): boolean {
+  const { conflicts, condition, keepExpiry, returnPrevious, context } = put
   const isBlind = condition === 'none' && !keepExpiry && !returnPrevious && context === undefined
-  return isBlind && conflicts === 'last-write-wins' && (change === 'value' || change === 'delete')
+  return isBlind && conflicts === 'last-write-wins' && setsOrDeletes(put)
 }
 
 function isStep({ change, value }: Put): boolean {

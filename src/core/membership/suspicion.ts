@@ -8,9 +8,11 @@
 
 import type { Millis, NodeId } from '../../base/units.js'
 
-/** The delay from a request to the probe, and from the probe to suspicion. */
-export const silenceMs: Millis = 250
-/** The maximum interval between probes. The interval starts at `silenceMs` and doubles each time. */
+/** The delay from a request to the probe. */
+export const silenceMs: Millis = 100
+/** The delay from the probe to suspicion. The supervisor reports a paused node as slow before that. */
+export const probeMs: Millis = 400
+/** The maximum interval between probes. The interval starts at `probeMs` and doubles from the third probe. */
 export const probeMsMax: Millis = 2_000
 
 /** The state is kept in arrays indexed by node ID, because `isAwaited` runs for every message. */
@@ -51,6 +53,13 @@ export class Suspicion {
     return this.suspects.delete(node)
   }
 
+  /** Disregards the node's silence so far, because a pause explains it. */
+  restart(node: NodeId, now: Millis): void {
+    if (!this.isAwaited(node)) return
+    this.clear(node)
+    this.noteRequest(node, now)
+  }
+
   nextDue(): Millis | undefined {
     let next = 0
     for (const due of this.due) if (due > 0 && (next === 0 || due < next)) next = due
@@ -68,7 +77,7 @@ export class Suspicion {
         this.suspects.add(node)
         isChanged = true
       }
-      this.due[node] = now + Math.min(probeMsMax, silenceMs * 2 ** probes)
+      this.due[node] = now + Math.min(probeMsMax, probeMs * 2 ** Math.max(0, probes - 1))
       this.probes[node] = probes + 1
       probe(node)
     }
