@@ -20,12 +20,13 @@ import {
   rulesOf,
 } from '../../import-export/import-lines.js'
 import { makeExistingExact } from '../../owner/catalog/databases.js'
+import { hasClients } from '../../processes/client-marks.js'
 import { aloneFolderOf, checkOwner } from '../../processes/holder-folder.js'
 import { openShared } from '../../processes/open.js'
-import { connectToOperator } from '../../processes/reach-holder.js'
+import { connectToOperator, endUnusedHolder } from '../../processes/reach-holder.js'
 import { Pipe } from '../../redis-client/pipe.js'
 import { type Reply, ReplyError } from '../../redis-client/reply-reader.js'
-import { lockFileName } from '../../storage/data-directory.js'
+import { lockFileName, processesDirectory } from '../../storage/data-directory.js'
 import {
   type Arguments,
   choiceOption,
@@ -235,6 +236,8 @@ async function attachToDirectory(
     async close() {
       await operator?.close()
       await cluster.close()
+      // The next command of a script may copy or replace the files, so the holder must have closed them.
+      if (isClosed && !hasClients(processesDirectory(dir))) await endUnusedHolder(dir)
     },
   }
 }
