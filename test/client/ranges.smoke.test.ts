@@ -61,6 +61,17 @@ test('a bound is rejected for as long as its field holds an array or a set in an
   }
 })
 
+test('the check for arrays sees the value that the index has, whatever the codec', async () => {
+  const bounded = { index: 'by', from: 0 }
+  const bucket = cluster.bucket('as-indexed', { indexes: { by: ['v'] } })
+  await bucket.put('a', { v: 1 })
+  await bucket.put('b', { v: { x: 1 } })
+  const asBytes = cluster.bucket('as-indexed', { codec: 'bytes' })
+  expect([await bucket.count(bounded), await asBytes.count(bounded)]).toEqual([1, 1])
+  await bucket.put('c', { v: [3] })
+  expect(await errorOf(() => asBytes.count(bounded))).toMatchObject(arrayRefusal)
+})
+
 test('an array in a later field matters only to a range that has a bound on it, and includes its entry', async () => {
   const bucket = cluster.bucket('later-arrays', { indexes: { by: ['owner', 'meta.tags'] } })
   await bucket.put('a', { owner: 'ann', meta: { tags: ['news'] } })

@@ -35,7 +35,7 @@ async function checkField<T>(
   if ((await fetchEntries(bucket, core, query, { ...bounded, limit: 1 })).entries.length === 0) return
   const name = query.names[field] as string
   const hasArray = await withIsolation(core, bucket, query.waits, async (view) => {
-    const pages = { ...bounded, limit: limitDefault, hasValues: true, isText: false }
+    const pages = { ...bounded, limit: limitDefault, hasValues: true, hasStoredValues: true, isText: false }
     const reader = new RangeReader(bucket, core, pages, view)
     for (;;) {
       const { entries, cursor } = await reader.nextPage()
@@ -57,7 +57,6 @@ function fieldIn(value: unknown, name: string): unknown {
   return name.split('.').reduce(propertyOf, value) ?? propertyOf(value, name)
 }
 
-/** With the codec 'bytes', the field is unknown. */
 function mayBeArray(field: unknown): boolean {
   return !Number.isNaN(field) && !isPlainObject(field)
 }

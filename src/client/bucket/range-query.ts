@@ -76,6 +76,8 @@ export interface PageQuery extends Query {
   readonly isReverse: boolean
   readonly limit: number
   readonly hasValues: boolean
+  /** Whether the values ignore the handle's codec, as the index does. */
+  readonly hasStoredValues?: boolean
   readonly isText: boolean
 }
 

@@ -29,6 +29,7 @@ import { timeoutOf } from '../arguments/option-checks.js'
 import type { ClusterCore } from '../cluster/core.js'
 import { pace } from '../requests/pace.js'
 import { completeCommitted } from '../transactions/reads.js'
+import { plainValues } from '../types/plain-values.js'
 import type { Scanned } from './listing.js'
 import { cursorOf, type Indexed, type PageQuery, type Query } from './range-query.js'
 import { readKeys, readSnapshotKeys, type Visitor } from './read-keys.js'
@@ -200,7 +201,7 @@ function withoutValue<T, K extends keyof KeyTypes>(
 async function confirm<T, K extends keyof KeyTypes>(
   bucket: Ranged<T>,
   core: ClusterCore,
-  { fields, hasValues, isText, isReverse }: PageQuery,
+  { fields, hasValues, hasStoredValues, isText, isReverse }: PageQuery,
   proposed: readonly string[],
   { from, to }: Bounds,
   waits: RequestOptions,
@@ -222,7 +223,10 @@ async function confirm<T, K extends keyof KeyTypes>(
       entry = present
     }
     const named = publicKey<K>(key, isText)
-    const values = hasValues ? bucket.valuesOf(object, true, undefined, readAt) : []
+    let values: readonly T[] = []
+    if (hasStoredValues)
+      values = plainValues(object, 'auto', true, core.current.memo, undefined, readAt) as T[]
+    else if (hasValues) values = bucket.valuesOf(object, true, undefined, readAt)
     found.set(key, { entry, listed: listedEntry(named, values) })
   }
   if (snapshot === undefined) await readKeys(bucket, core, keys, waits, visit)
