@@ -40,8 +40,8 @@ export function checkCalls(history: History, plan: Plan, fail: Fail): void {
 }
 
 /** An update that finds siblings has read them, so its queue has moved. */
-function isServed({ outcome, name, error }: Call): boolean {
-  return outcome === 'ok' || (/update/i.test(name) && error?.code === 'too-many-siblings')
+function isServed(call: Call): boolean {
+  return call.outcome === 'ok' || (isUpdate(call) && call.error?.code === 'too-many-siblings')
 }
 
 /** If only the replicas find too many siblings, the put fails as `quorum-lost`, with their details. */
