@@ -1,7 +1,7 @@
 // Turns a file or stream into export lines. It reads JSON Lines, JSON arrays and CSV.
 //
 // Invariant: every record of the input yields an entry or a fault. Only blank lines, and the titles,
-// headers and totals that the notes mention, yield nothing.
+// headers and skipped rows that the notes mention, yield nothing.
 
 import { statSync } from 'node:fs'
 import { RingspunError } from '../base/errors.js'
@@ -9,7 +9,7 @@ import { limits } from '../base/limits.js'
 import { attempt } from '../base/system/attempt.js'
 import { describe } from '../client/arguments/keys.js'
 import { encodeValue } from '../client/values/codec.js'
-import { peekSample, sampleOf, utf8Of } from '../tables/rows.js'
+import { type CsvRow, peekSample, sampleOf, utf8Of } from '../tables/rows.js'
 import { type Fault, readText, type Source } from '../tables/text.js'
 import { type Csv, type CsvOptions, detectCsv } from './csv-columns.js'
 import { dumpWarning } from './dump-records.js'
@@ -21,7 +21,7 @@ import { mistakenFormatOf } from './mistaken-formats.js'
 import { EmptyKeyParts, findField, joinKey, keyFields, keyPartsIn } from './record-keys.js'
 import type { ImportSource, SourceLine } from './source.js'
 import { cellsOf } from './totals.js'
-import { TotalsFilter, type TotalsOptions } from './totals-filter.js'
+import { type Row, TotalsFilter, type TotalsOptions } from './totals-filter.js'
 
 /** For JSON, `key` names the property that holds the key, and each whole object becomes a value. */
 export interface FileOptions extends CsvOptions, TotalsOptions {
@@ -73,25 +73,14 @@ export class FileSource implements ImportSource {
       rules,
       csv.names.filter((_, at) => csv.types.has(at)),
     )
-    let number = 0
-    for await (const rows of csv.reader.rows(inSteps(text.all))) {
-      for (const row of rows) {
-        const place = `line ${row.line}`
-        number++
-        if (row.error !== undefined) {
-          yield { place, fault: row.error }
-          continue
-        }
-        const cells = csv.names.map((_, at) => utf8Of(row.cells[at] as string))
-        const named = [...cells.entries()].filter(([at]) => csv.names[at] !== '')
-        const position = number
-        const line = this.totals.pass(place, cellsOf(named, csv.keys), () =>
-          this.lineOf(place, () => rowRecord(cells, position, csv)),
-        )
-        if (line !== undefined) yield line
-      }
-    }
-    yield* this.totals.end()
+    yield* this.rowLines(csvRecords(csv.reader.rows(inSteps(text.all))), (row, position) => {
+      if (row.error !== undefined) return { place: row.place, fault: row.error }
+      const cells = csv.names.map((_, at) => utf8Of(row.cells[at] as string))
+      const named = [...cells.entries()].filter(([at]) => csv.names[at] !== '')
+      return this.totals.pass(row, cellsOf(named, csv.keys), () =>
+        this.lineOf(row.place, () => rowRecord(cells, position, csv)),
+      )
+    })
   }
 
   get notes(): readonly string[] {
@@ -102,6 +91,21 @@ export class FileSource implements ImportSource {
       ...this.emptyParts.warnings,
       ...(this.dumpWarning === undefined ? [] : [this.dumpWarning]),
     ]
+  }
+
+  /** The rows of every format pass through here, so a named row is left out before `read` can refuse it. */
+  private async *rowLines<T extends JsonRecord | Row>(
+    batches: AsyncIterable<Iterable<T>>,
+    read: (row: T, position: number) => SourceLine | undefined,
+  ): AsyncGenerator<SourceLine> {
+    let position = 0
+    for await (const rows of batches)
+      for (const row of rows) {
+        position++
+        const line = this.totals.skips(row) ? undefined : read(row, position)
+        if (line !== undefined) yield line
+      }
+    yield* this.totals.end()
   }
 
   private async *jsonLines(
@@ -115,7 +119,7 @@ export class FileSource implements ImportSource {
       throw fault(undefined, 'for JSON, --types requires --key or --row-number')
     const unused = new Set(types?.keys())
     this.indexed = new IndexedStrings(rules, [...unused])
-    let number = 0
+    const keys = key === undefined ? [] : keyFields(key, false)
     let converted = 0
     const read = (value: unknown, position: number): KeyedValue => {
       const keyParts = key === undefined ? [String(position)] : keyPartsIn(value, key)
@@ -130,45 +134,23 @@ export class FileSource implements ImportSource {
       encodeValue(value, 'auto', rules.valueBytesMax)
       return { keyParts, value }
     }
-    for await (const records of batches) {
-      for (const record of records) {
-        number++
-        if ('fault' in record) yield record
-        else if (isExport) yield { place: record.place, entry: record.json }
-        else
-          yield* this.jsonLine(
-            record.place,
-            () => parsePlainJson(jsonTextOf(record.json, rules)),
-            number,
-            read,
-          )
+    yield* this.rowLines(batches, (record, position) => {
+      const { place } = record
+      if ('fault' in record) return { place, fault: record.fault }
+      if (isExport) return { place, entry: record.json }
+      let value: unknown
+      try {
+        value = parsePlainJson(jsonTextOf(record.json, rules))
+      } catch (error) {
+        return faultOf(place, error)
       }
-    }
-    yield* this.totals.end()
+      return this.totals.pass(record, cellsOf(fieldsOf(value), keys), () =>
+        this.lineOf(place, () => read(value, position)),
+      )
+    })
     const [path] = unused
     if (converted > 0 && path !== undefined)
       throw fault(undefined, `--types names the property ${describe(path)}, which no record has`)
-  }
-
-  private jsonLine(
-    place: string,
-    parse: () => unknown,
-    position: number,
-    read: (value: unknown, position: number) => KeyedValue,
-  ): SourceLine[] {
-    let value: unknown
-    try {
-      value = parse()
-    } catch (error) {
-      return [faultOf(place, error)]
-    }
-    const cells = isObject(value as Json) && !ArrayBuffer.isView(value) ? Object.entries(value as object) : []
-    const { key } = this.options
-    const keys = key === undefined ? [] : keyFields(key, false)
-    const line = this.totals.pass(place, cellsOf(cells, keys), () =>
-      this.lineOf(place, () => read(value, position)),
-    )
-    return line === undefined ? [] : [line]
   }
 
   private lineOf(place: string, read: () => KeyedValue): SourceLine {
@@ -223,6 +205,15 @@ async function* jsonRecords(
   const splitter = new JsonSplitter(format)
   for await (const chunk of chunks) yield splitter.push(chunk)
   yield splitter.end()
+}
+
+async function* csvRecords(batches: AsyncIterable<CsvRow[]>): AsyncGenerator<(CsvRow & Row)[]> {
+  for await (const rows of batches)
+    yield rows.map((row) => ({ place: `line ${row.line}`, number: row.line, ...row }))
+}
+
+function fieldsOf(value: unknown): [string, unknown][] {
+  return isObject(value as Json) && !ArrayBuffer.isView(value) ? Object.entries(value as object) : []
 }
 
 /** The key and the cells without a type keep their text, so `0017` keeps its zeros. */

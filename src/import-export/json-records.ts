@@ -18,9 +18,13 @@ import {
   quote,
 } from './json-text.js'
 
-/** The text of a record has no line breaks. */
+/**
+ * The text of a record has no line breaks. `number` is its line, or its element number in an array. A fault
+ * of the array itself has no number.
+ */
 export type JsonRecord =
-  { readonly place: string; readonly json: Buffer } | { readonly place: string; readonly fault: string }
+  | { readonly place: string; readonly number: number; readonly json: Buffer }
+  | { readonly place: string; readonly number?: number; readonly fault: string }
 
 const [lineFeed, carriageReturn] = [10, 13]
 /** Concatenated files have a byte order mark in front of each part. */
@@ -135,8 +139,10 @@ export class JsonSplitter {
     const element = this.arrayLine > 0 ? `, element ${++this.elements}` : ''
     const place = `line ${this.recordLine}${element}`
     const fault = this.faultOfRecord()
-    if (fault !== undefined) this.records.push({ place, fault })
-    else this.records.push({ place, json: Buffer.from(this.record.subarray(0, this.length)) })
+    const number = this.isArray ? this.elements : this.recordLine
+    if (fault === undefined)
+      this.records.push({ place, number, json: Buffer.from(this.record.subarray(0, this.length)) })
+    else this.records.push(this.isArray && this.arrayLine === 0 ? { place, fault } : { place, number, fault })
     this.reset()
   }
 

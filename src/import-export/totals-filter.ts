@@ -12,8 +12,14 @@ export interface TotalsOptions {
   readonly keepsTotals?: boolean | undefined
 }
 
-interface TopRow {
+export interface Row {
   readonly place: string
+  /** The number by which `skippedTotals` names the row. */
+  readonly number: number
+}
+
+interface TopRow {
+  readonly row: Row
   readonly cells: Cells
   readonly line: () => SourceLine
   readonly below: Totals
@@ -34,20 +40,27 @@ export class TotalsFilter {
     this.named = new Set(options.skippedTotals)
   }
 
-  /** Returns undefined if the row is skipped or held back. */
-  pass(place: string, cells: Cells, line: () => SourceLine): SourceLine | undefined {
-    const isNamed = this.named.size > 0 && this.named.delete(rowNumberOf(place))
-    if (!isNamed && this.options.keepsTotals) return line()
-    const sums = this.top === undefined ? [this.totals] : [this.totals, this.top.below]
-    if (isNamed || sums.some((each) => each.areTotals(cells))) {
-      for (const each of sums) each.endGroup()
-      return isNamed ? void this.skipped.push(place) : refusal(place)
+  /** Whether the user has named the row. Such a row ends a group, whatever it contains. */
+  skips({ place, number }: Pick<Row, 'place'> & Partial<Row>): boolean {
+    if (number === undefined || !this.named.delete(number)) return false
+    this.skipped.push(place)
+    this.endGroup()
+    return true
+  }
+
+  /** Checks a row that is not skipped. Returns undefined if the row is held back. */
+  pass(row: Row, cells: Cells, line: () => SourceLine): SourceLine | undefined {
+    if (this.options.keepsTotals) return line()
+    if (this.totals.areTotals(cells) || this.top?.below.areTotals(cells)) {
+      this.endGroup()
+      return refusal(row)
     }
-    for (const each of sums) each.add(cells)
+    this.totals.add(cells)
+    this.top?.below.add(cells)
     const isTop = this.isFirst && isTopLabel(cells)
     this.isFirst = false
     if (!isTop) return line()
-    this.top = { place, cells, line, below: new Totals() }
+    this.top = { row, cells, line, below: new Totals() }
     return undefined
   }
 
@@ -55,7 +68,7 @@ export class TotalsFilter {
     const { top, named } = this
     const missing = [...named].map((at) => ({ place: `--skip-totals ${at}`, fault: 'there is no such row' }))
     if (top === undefined) return missing
-    const line = top.below.areTotals(top.cells) ? refusal(top.place) : top.line()
+    const line = top.below.areTotals(top.cells) ? refusal(top.row) : top.line()
     return ['entry' in line ? { ...line, wasHeldBack: true } : line, ...missing]
   }
 
@@ -64,14 +77,14 @@ export class TotalsFilter {
     const more = skipped.length > examplesMax ? '; ...' : ''
     return skipped.length === 0 ? [] : [`Skipped ${skipped.slice(0, examplesMax).join('; ')}${more}`]
   }
+
+  private endGroup(): void {
+    this.totals.endGroup()
+    this.top?.below.endGroup()
+  }
 }
 
-/** A place is `line 4`, or `line 1, element 3` in a JSON array. */
-function rowNumberOf(place: string): number {
-  return Number(place.slice(place.lastIndexOf(' ')))
-}
-
-function refusal(place: string): SourceLine {
-  const remedy = `leave it out with --skip-totals ${rowNumberOf(place)}, or import it with --keep-totals`
+function refusal({ place, number }: Row): SourceLine {
+  const remedy = `leave it out with --skip-totals ${number}, or import it with --keep-totals`
   return { place, fault: `this looks like a row of totals: ${remedy}` }
 }

@@ -79,6 +79,29 @@ test('exactly the named lines are skipped', async () => {
   expect([misnamed.length, faultsOf(misnamed)]).toEqual([5, ['--skip-totals 9']])
 })
 
+const [first, last] = ['a', 'b'].map((key) => `{"key":"${key}","value":1}`)
+
+test.each([
+  ['a short CSV row', 'key,name,n\na,Ann,10\nTotal,10\nb,Bob,20\n', 'key', 3],
+  ['a CSV row with a stray quote', 'key,n\na,10\n"Total" due,10\nb,20\n', 'key', 3],
+  ['a line of invalid JSON', `${first}\nTotal: 1\n${last}\n`, 'key', 2],
+  ['a truncated line of JSON', `${first}\n\n{"key":"Tot\n${last}\n`, 'key', 3],
+  ['an invalid element of an array', `[${first},{Total},${last}]`, 'key', 2],
+  ['a line of an export', `${first}\n{"key":"Total","value":1}\n${last}\n`, undefined, 2],
+])('%s is skipped if it is named', async (_, text, key, number) => {
+  expect(await read(text, { key, skippedTotals: [number] })).toMatchObject([{ key: 'a' }, { key: 'b' }])
+})
+
+test.each([
+  ['is never closed', `\n\n[${first},${last}`],
+  ['is followed by text', `[${first},${last}]\n\nTotal`],
+])('the fault of an array that %s cannot be skipped', async (_, text) => {
+  expect(faultsOf(await read(text, { key: 'key', skippedTotals: [3] }))).toEqual([
+    'line 3',
+    '--skip-totals 3',
+  ])
+})
+
 test('a grand total is skipped while its subtotals are kept', async () => {
   const text = 'item,n\na,1\nb,2\nNorth total,3\nc,4\nd,5\nSouth total,9\nTotal,12\n'
   const kept = await read(text, { key: 'item', skippedTotals: [8], keepsTotals: true })
