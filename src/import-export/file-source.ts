@@ -20,7 +20,7 @@ import { isObject, type Json, parsePlainJson, refuse, toJson } from './json-valu
 import { mistakenFormatOf } from './mistaken-formats.js'
 import { EmptyKeyParts, findField, joinKey, keyFields, keyPartsIn } from './record-keys.js'
 import type { ImportSource, SourceLine } from './source.js'
-import { cellsOf } from './totals.js'
+import { cellOf } from './totals.js'
 import { type Row, TotalsFilter, type TotalsOptions } from './totals-filter.js'
 
 /** For JSON, `key` names the property that holds the key, and each whole object becomes a value. */
@@ -73,13 +73,12 @@ export class FileSource implements ImportSource {
       rules,
       csv.names.filter((_, at) => csv.types.has(at)),
     )
+    const columns = csv.names.flatMap((name, at) => (name === '' ? [] : at))
     yield* this.rowLines(csvRecords(csv.reader.rows(inSteps(text.all))), (row, position) => {
       if (row.error !== undefined) return { place: row.place, fault: row.error }
       const cells = csv.names.map((_, at) => utf8Of(row.cells[at] as string))
-      const named = [...cells.entries()].filter(([at]) => csv.names[at] !== '')
-      return this.totals.pass(row, cellsOf(named, csv.keys), () =>
-        this.lineOf(row.place, () => rowRecord(cells, position, csv)),
-      )
+      const named = () => columns.map((at) => cellOf(at, cells[at], csv.keys))
+      return this.totals.pass(row, named, () => this.lineOf(row.place, () => rowRecord(cells, position, csv)))
     })
   }
 
@@ -144,9 +143,8 @@ export class FileSource implements ImportSource {
       } catch (error) {
         return faultOf(place, error)
       }
-      return this.totals.pass(record, cellsOf(fieldsOf(value), keys), () =>
-        this.lineOf(place, () => read(value, position)),
-      )
+      const cells = () => fieldsOf(value).map(([name, field]) => cellOf(name, field, keys))
+      return this.totals.pass(record, cells, () => this.lineOf(place, () => read(value, position)))
     })
     const [path] = unused
     if (converted > 0 && path !== undefined)

@@ -1,6 +1,6 @@
 // Remembers the records that an import has seen, to tell a repeated record from a different one with its key.
 
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import { SeenKeys } from './seen-keys.js'
 
 /** `line` is always the whole record in the format of an export, including its key. */
@@ -22,5 +22,5 @@ export class SeenRecords {
 
 /** The table's own hash would be slow for large values. */
 function digestOf(line: Buffer): Buffer {
-  return createHash('sha256').update(line).digest().subarray(0, 16)
+  return hash('sha256', line, 'buffer').subarray(0, 16)
 }

@@ -49,8 +49,9 @@ export class TotalsFilter {
   }
 
   /** Checks a row that is not skipped. Returns undefined if the row is held back. */
-  pass(row: Row, cells: Cells, line: () => SourceLine): SourceLine | undefined {
+  pass(row: Row, readCells: () => Cells, line: () => SourceLine): SourceLine | undefined {
     if (this.options.keepsTotals) return line()
+    const cells = readCells()
     if (this.totals.areTotals(cells) || this.top?.below.areTotals(cells)) {
       this.endGroup()
       return refusal(row)

@@ -4,16 +4,18 @@
 // because a company may be called Total.
 
 /** The cells of a row, each with the number or name of its column. */
-export type Cells = readonly (readonly [column: number | string, cell: unknown])[]
+export type Cells = readonly (readonly [column: Column, cell: unknown])[]
+type Column = number | string
 
 const label =
   /(?<!\p{L})(?:(?:sub|grand)?tot(?:als?|ale|ales|aal|alt|aux)|sum[ma]?|summ[ae]|som[am]|all|overall|(?:gesamt|zwischensumme|insgesamt)\p{L}*|razem|celkem|yhteensä|toplam|итого|всего)(?!\p{L})|[合总總小][計计]|합계/iu
 const amount = /^[-−+(]?\s*\p{Sc}?\s*-?\d[\d.,'’\s]*(?:\p{Sc}|%|[A-Z]{3})?\)?$/u
+const [comma, dot, zero] = [44, 46, 48]
 
-/** A cell's number, read with a decimal point or with a decimal comma, and the unit of its last digit. */
+/** A cell's number, read with a decimal point or with a decimal comma, and its number of decimals. */
 interface Reading {
   readonly value: number
-  readonly unit: number
+  readonly decimals: number
 }
 
 /** The sums of one column under both readings: of all records, and of those since the last row of totals. */
@@ -22,14 +24,33 @@ interface Sums {
   readonly group: number[]
 }
 
+const noSums = (): Sums => ({ all: [0, 0], group: [0, 0] })
+
 function readingsOf(cell: unknown): readonly Reading[] {
   const text = typeof cell === 'string' ? cell.trim() : typeof cell === 'number' ? String(cell) : ''
   if (text.length > 40 || !amount.test(text)) return []
   const sign = /[-−(]/.test(text) ? -1 : 1
-  return ['.', ','].map((point) => {
-    const [whole = '', fraction = ''] = text.split(point).map((part) => part.replace(/\D/g, ''))
-    return { value: sign * Number(`${whole}.${fraction}`), unit: 10 ** -fraction.length }
-  })
+  return [readingOf(text, sign, dot), readingOf(text, sign, comma)]
+}
+
+/** This runs for every amount of a file, so it builds no strings unless a double cannot hold the digits. */
+function readingOf(text: string, sign: number, point: number): Reading {
+  let digits = 0
+  let decimals = 0
+  let scale = 1
+  let points = 0
+  let end = 0
+  for (; end < text.length && points < 2; end++) {
+    const code = text.charCodeAt(end)
+    if (code === point) points++
+    if (code < zero || code > zero + 9) continue
+    digits = 10 * digits + (code - zero)
+    decimals += points
+    if (points > 0) scale *= 10
+  }
+  const isExact = Number.isSafeInteger(digits) && Number.isSafeInteger(scale)
+  const size = isExact ? digits / scale : Number(`${text.slice(0, end).replace(/\D/g, '')}e-${decimals}`)
+  return { value: sign * size, decimals }
 }
 
 const isBlank = (cell: unknown): boolean => cell === null || (typeof cell === 'string' && cell.trim() === '')
@@ -42,15 +63,12 @@ export function isTopLabel(cells: Cells): boolean {
 }
 
 /** A key may be a label, but its number is no amount: the ID 3 does not sum up the IDs 1 and 2. */
-export function cellsOf(fields: Cells, keys: readonly (number | string)[]): Cells {
-  return fields.map(([column, cell]) => [
-    column,
-    keys.includes(column) && readingsOf(cell).length > 0 ? true : cell,
-  ])
+export function cellOf(column: Column, cell: unknown, keys: readonly Column[]): Cells[number] {
+  return [column, keys.includes(column) && readingsOf(cell).length > 0 ? true : cell]
 }
 
 export class Totals {
-  private readonly columns = new Map<number | string, Sums>()
+  private readonly columns = new Map<Column, Sums>()
   private readonly records = { all: 0, group: 0 }
 
   /** Starts the next group, after a row of totals. */
@@ -63,13 +81,15 @@ export class Totals {
   add(cells: Cells): void {
     this.records.all++
     this.records.group++
-    for (const [column, cell] of cells)
-      for (const [at, { value }] of readingsOf(cell).entries()) {
-        const sums = this.columns.get(column) ?? { all: [0, 0], group: [0, 0] }
-        this.columns.set(column, sums)
-        sums.all[at] = (sums.all[at] as number) + value
-        sums.group[at] = (sums.group[at] as number) + value
-      }
+    for (const [column, cell] of cells) {
+      const readings = readingsOf(cell)
+      if (readings.length === 0) continue
+      const { all, group } = this.columns.getOrInsertComputed(column, noSums)
+      readings.forEach(({ value }, at) => {
+        all[at] = (all[at] as number) + value
+        group[at] = (group[at] as number) + value
+      })
+    }
   }
 
   /** A row of totals has a sum after a label, or starts with an empty cell and holds nothing but sums. */
@@ -99,9 +119,9 @@ export class Totals {
     if (sums === undefined) return false
     const records = this.records[range]
     const roundings = records > 1 ? records + 1 : 1
-    return readingsOf(cell).some(({ value, unit }, at) => {
+    return readingsOf(cell).some(({ value, decimals }, at) => {
       const size = Math.abs(value)
-      const tolerance = Math.max(1e-9 * size, Math.min(1e-3 * size, (unit * roundings) / 2))
+      const tolerance = Math.max(1e-9 * size, Math.min(1e-3 * size, (10 ** -decimals * roundings) / 2))
       return size > 0 && Math.abs((sums[at] as number) - value) <= tolerance
     })
   }

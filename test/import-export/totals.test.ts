@@ -1,6 +1,8 @@
 // A row of totals is recognized by its label and its sum together.
 
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
+import { Totals } from '../../dist/import-export/totals.js'
+import { TotalsFilter } from '../../dist/import-export/totals-filter.js'
 import { read } from './helpers.js'
 
 const numbered = { numbersRows: true }
@@ -16,6 +18,7 @@ test.each([
     [4],
   ],
   ['with rounded amounts', 'item,price\na,"$1,000.33"\nb,$0.33\nc,($0.33)\nTOTAL,"$1,000.34"\n', [5]],
+  ['with more digits than a double holds', 'item,n\na,0.30000000000000004\nb,1.5\nTotal,1.8\n', [4]],
   ['after each group', 'item,n\na,1\nb,2\nNorth total,3\nc,4\nd,5\nSouth total,9\nTotal,12\n', [4, 7, 8]],
   ['of one record', 'item,n,price,free\na,1,5,0\nTotal,1,5.00,0\n', [3]],
   [
@@ -115,6 +118,22 @@ test.each([0, 2])('in a JSON array with an indent of %i, a number names one elem
   expect(await read(text, { key: 'name' })).toContainEqual(expect.stringContaining('--skip-totals 3,'))
   const kept = await read(text, { key: 'name', skippedTotals: [4], keepsTotals: true })
   expect(kept.map(({ key }) => key)).toEqual(['Aim', 'Crest', 'Colgate Total'])
+})
+
+test('amounts are added up without splitting or rewriting their text', () => {
+  const totals = new Totals()
+  using split = vi.spyOn(String.prototype, 'split')
+  using replace = vi.spyOn(String.prototype, 'replace')
+  for (const amount of ['12.50', '-3', '$1,000.25']) totals.add([[1, amount]])
+  expect(split.mock.calls.length + replace.mock.calls.length).toBe(0)
+  expect(totals.areTotals([...['Total', '1009.75'].entries()])).toBe(true)
+})
+
+test('the cells of a row are not collected if totals are kept', () => {
+  const cells = vi.fn(() => [])
+  const line = { place: 'line 2', entry: Buffer.from('{}') }
+  expect(new TotalsFilter({ keepsTotals: true }).pass({ ...line, number: 2 }, cells, () => line)).toBe(line)
+  expect(cells).not.toHaveBeenCalled()
 })
 
 test('a key is never taken for a sum', async () => {
