@@ -1,31 +1,51 @@
-// Remembers whether the latest copies that a node stored replaced a value. If a put's first coordinator
-// stalls after sending its copies, the second one finds the put's own version, and could not otherwise tell
-// the client whether the key existed.
+// Remembers which value each of the latest versions that a node stored has replaced. If a put's first
+// coordinator stalls after sending its copies, the second one finds the put's own version, and could not
+// otherwise tell the client whether the key existed.
 //
-// Invariant: an entry may be overwritten at any time, but it never describes another version.
+// Invariant: only a later version from the same coordinator evicts an entry, so those of a paused coordinator
+// stay.
 
+import type { NodeId } from '../base/units.js'
 import type { Timestamp } from '../core/versions/object.js'
 
-/** A hedge follows within tens of milliseconds, and only while few puts are in flight. */
-const entries = 4096
+/** The entries per coordinator. A stalled one has far fewer puts in flight. */
+const entries = 2048
+/** An entry has the key's hash, the version's timestamp, and that of the value that it replaced or 0. */
+const fields = 3
+
+interface Ring {
+  readonly values: Float64Array
+  next: number
+}
 
 export class ReplacedValues {
-  private readonly hashes = new Int32Array(entries)
-  private readonly stamps = new Float64Array(entries)
-  /** The timestamp of the value that the copy replaced, or 0 if the key had none. */
-  private readonly replacedStamps = new Float64Array(entries)
+  private readonly rings: (Ring | undefined)[] = []
 
-  note(hash: number, stamp: Timestamp, replaced: Timestamp): void {
-    const at = hash & (entries - 1)
-    this.hashes[at] = hash
-    this.stamps[at] = stamp
-    this.replacedStamps[at] = replaced
+  /** `coordinator` is 0 for a version from a repair or a hint. */
+  note(coordinator: NodeId, hash: number, stamp: Timestamp, replaced: Timestamp): void {
+    this.rings[coordinator] ??= { values: new Float64Array(entries * fields), next: 0 }
+    const ring = this.rings[coordinator]
+    const { values, next } = ring
+    values[next] = hash
+    values[next + 1] = stamp
+    values[next + 2] = replaced
+    ring.next = (next + fields) % values.length
   }
 
-  /** Returns the timestamp of the value that this version replaced, 0 for none, or undefined if unknown. */
-  replacedBy(hash: number, stamp: Timestamp): Timestamp | undefined {
-    const at = hash & (entries - 1)
-    if (this.hashes[at] !== (hash | 0) || this.stamps[at] !== stamp) return undefined
-    return this.replacedStamps[at]
+  /**
+   * Returns the timestamp of the value that this version replaced, 0 for none, or undefined if that is
+   * unknown. It skips the values from `since` on, which other attempts at the same put may have written.
+   * The search is linear, because only retries need it.
+   */
+  replacedBy(hash: number, stamp: Timestamp, since = stamp): Timestamp | undefined {
+    for (const ring of this.rings) {
+      const values = ring?.values ?? []
+      for (let at = 0; at < values.length; at += fields) {
+        if (values[at + 1] !== stamp || values[at] !== hash) continue
+        const replaced = values[at + 2] as Timestamp
+        return replaced >= since && replaced < stamp ? this.replacedBy(hash, replaced, since) : replaced
+      }
+    }
+    return undefined
   }
 }

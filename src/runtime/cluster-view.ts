@@ -58,7 +58,7 @@ export class ClusterView {
       const isSame = known?.generation === view.generation
       if (!isSame || (view.state !== 'up' && view.state !== 'slow')) this.router.suspicion.clear(view.node)
       else if (known.state === 'slow' && view.state === 'up')
-        this.router.suspicion.restart(view.node, this.router.clock.now)
+        this.router.suspicion.noteResumed(view.node, this.router.clock.now)
     }
     this.announced = message
     this.broadcast({ ...news, message: this.withSuspicions(message) })
@@ -74,10 +74,12 @@ export class ClusterView {
 
   /** Returns the supervisor's node states, with this thread's suspicions and the faults that it has seen. */
   private withSuspicions(message: NodesChanged): NodesChanged {
+    const { suspicion } = this.router
     this.faults++
     const nodes = message.nodes.map((view) => {
-      const isSuspected = view.state === 'up' && this.router.suspicion.isSuspected(view.node)
-      const state = isSuspected ? 'suspected' : view.state
+      let { state } = view
+      if (state === 'up' && suspicion.isSuspected(view.node))
+        state = suspicion.isExcused(view.node) ? 'slow' : 'suspected'
       if (state !== 'up' && state !== 'starting') this.lastFaults.set(view.node, this.faults)
       const lastFault = this.lastFaults.get(view.node)
       return lastFault === undefined ? view : { ...view, state, lastFault }

@@ -2,19 +2,33 @@
 
 import { describe, expect, test } from 'vitest'
 import { seededRandom } from '../../dist/base/random.js'
-import { answerOf, hintsOf, mustPut, nodeOf, preference, startWorld } from '../lab/sim/helpers.js'
+import { answerOf, hintsOf, mustPut, nodeOf, preference, separate, startWorld } from '../lab/sim/helpers.js'
 import { seeds } from '../support/runs.js'
 
 const start = (nodes: number, seed = 1) =>
   startWorld({ seed, nodes, network: { delayMsMin: 0.1, delayMsMax: 0.5 } })
 
 /** In these, a put is retried on other coordinators, or a node is probed just before it pauses. */
-const hardSeeds = { siblings: [50, 251, 670], 'last-write-wins': [31, 56, 80, 89, 490] }
+const hardSeeds = {
+  siblings: [50, 251, 670],
+  'last-write-wins': [31, 56, 80, 89, 490],
+  withContexts: [15, 23, 37, 63],
+}
 
 function msOf(world, value, options) {
   const calledAt = world.now()
   mustPut(world, 'cart', value, options)
   return world.now() - calledAt
+}
+
+function pauseAtRandom(world, nodes, random, { untilMs, gapMsMax }) {
+  for (let node = 1; node <= nodes; node++) {
+    for (let at = random() * 600; at < untilMs; at += random() * gapMsMax) {
+      const pauseMs = random() * 1_200
+      world.schedule(at, () => world.pause(node, pauseMs))
+      at += pauseMs
+    }
+  }
 }
 
 function stop(world, number) {
@@ -152,13 +166,7 @@ describe.each(['siblings', 'last-write-wins'] as const)('with %s', (conflicts) =
       const nodes = 4 + (seed % 4)
       const [world, random] = [start(nodes, seed), seededRandom(seed, 5)]
       const quorums = [{}, { w: 3 }, { n: 1, r: 1, w: 1 }, { n: 2, w: 2 }, {}][seed % 5]
-      for (let node = 1; node <= nodes; node++) {
-        for (let at = random() * 600; at < 3_000; at += random() * 600) {
-          const pauseMs = random() * 1_200
-          world.schedule(at, () => world.pause(node, pauseMs))
-          at += pauseMs
-        }
-      }
+      pauseAtRandom(world, nodes, random, { untilMs: 3_000, gapMsMax: 600 })
       const reports: boolean[][] = []
       const write = (key: string, found: boolean[]) => {
         const options = [{}, { returnPrevious: true }, { change: 'delete' }][Math.floor(random() * 3)]
@@ -173,4 +181,73 @@ describe.each(['siblings', 'last-write-wins'] as const)('with %s', (conflicts) =
       expect(reports).toEqual(Array(150).fill([false, true]))
     },
   )
+
+  test.each([...seeds(1, 100), ...hardSeeds.withContexts])(
+    'so are chains of writes with contexts (seed %i)',
+    (seed) => {
+      const nodes = 3 + (seed % 4)
+      const [world, random] = [start(nodes, seed), seededRandom(seed, 5)]
+      pauseAtRandom(world, nodes, random, { untilMs: 4_000, gapMsMax: 900 })
+      const wrong = []
+      let ended = 0
+      const write = (key, left, hasValue, context) => {
+        const kind = Math.floor(random() * 4)
+        const [isDelete, returnPrevious] = [kind >= 2, kind % 2 === 1]
+        const passesContext = conflicts === 'siblings' || random() < 0.5
+        const options = { conflicts, dw: 1, returnPrevious, ...(passesContext && { context }) }
+        const request = world.client.put(key, isDelete ? '' : 'v', {
+          ...options,
+          ...(isDelete && { change: 'delete' }),
+        })
+        request.onResponse = (response) => {
+          const mayMissDelete = kind === 0 && context !== undefined && response.existed
+          if (response.existed !== hasValue && !mayMissDelete) wrong.push({ key, left, response })
+          if (left === 1) ended++
+          else
+            world.schedule(random() < 0.5 ? 0 : random() * 300, () =>
+              write(key, left - 1, !isDelete, response.context),
+            )
+        }
+      }
+      for (let at = 0; at < 60; at++) world.schedule(at * 40, () => write(`cart-${at}`, 5, false))
+      world.pass(12_000)
+      expect({ wrong, ended }).toEqual({ wrong: [], ended: 60 })
+    },
+  )
+
+  test('a put goes to a fallback that resumes after a primary has restarted', () => {
+    const world = start(4)
+    const [, hung, killed, fallback] = preference(world, 'cart')
+    world.pause(hung, 20_000)
+    world.pause(fallback, 1_000)
+    world.pass(600)
+    world.kill(killed)
+    world.pass(2)
+    expect(msOf(world, 'lamp', { conflicts })).toBeLessThan(500)
+  })
+
+  test.each([350, 20_000])(
+    'a put survives its second coordinator while the first pauses for %i ms',
+    (pauseMs) => {
+      const world = start(5)
+      for (let at = 0; at < 30; at++) mustPut(world, `warm-${at}`, 'v', { dw: 1 })
+      const [first, second, third] = preference(world, 'cart')
+      world.pause(third, 20_000)
+      world.pass(600)
+      world.pause(first, pauseMs)
+      world.schedule(100, () => world.kill(second))
+      expect(msOf(world, 'lamp', { conflicts, dw: 1 })).toBeLessThan(500)
+    },
+  )
+
+  test('an unreachable node gets no writes after it has paused', () => {
+    const world = start(5)
+    const [first] = preference(world, 'cart')
+    for (let thread = 0; thread <= 5; thread++) if (thread !== first) separate(world, thread, first)
+    mustPut(world, 'cart', 'lamp', { conflicts })
+    world.pass(3_000)
+    world.pause(first, 400)
+    world.pass(410)
+    expect(msOf(world, 'desk', { conflicts, returnPrevious: true })).toBeLessThan(100)
+  })
 })

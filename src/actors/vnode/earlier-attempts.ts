@@ -43,12 +43,12 @@ export function withEarlier({ context, attempt }: Put, time: number): Context | 
 }
 
 /**
- * Returns the timestamp that the gateway gave a last-write-wins put, if this attempt is late or is a retry.
- * Without this replica's knowledge, another coordinator may have stored the put and a later put may have
- * replaced it, so a fresh timestamp would resurrect it. Returns undefined for any other put.
+ * Returns the timestamp that the gateway gave the put, if this attempt is late or is a retry. Without this
+ * replica's knowledge, another coordinator may have stored the put and a later put may have followed it. A
+ * fresh timestamp would resurrect it, or with siblings, make it look like the key's last write.
  */
-export function originalTimestamp({ attempt, conflicts }: Put, turn: VnodeTurn): Timestamp | undefined {
-  if (attempt === undefined || conflicts === 'siblings') return undefined
+export function originalTimestamp({ attempt }: Put, turn: VnodeTurn): Timestamp | undefined {
+  if (attempt === undefined) return undefined
   const { aloneUntil, number, stamp } = attempt
   return isFirstAttempt(number) && turn.now < aloneUntil ? undefined : stamp
 }
@@ -59,7 +59,7 @@ export function originalTimestamp({ attempt, conflicts }: Put, turn: VnodeTurn):
  */
 export function isOvertaken(message: Put, latest: Sibling, turn: VnodeTurn): boolean {
   const stamp = originalTimestamp(message, turn)
-  return stamp !== undefined && latest.stamp >= stamp
+  return message.conflicts !== 'siblings' && stamp !== undefined && latest.stamp >= stamp
 }
 
 /**

@@ -6,8 +6,8 @@
 
 import type { Incarnation, Millis } from '../../base/units.js'
 import { expiryTime, type Put } from '../../core/protocol/write.js'
-import { isFirstAttempt, isSamePut, isSeriesEntry } from '../../core/versions/attempts.js'
-import { byDot, latestOf } from '../../core/versions/merge.js'
+import { isSamePut, isSeriesEntry } from '../../core/versions/attempts.js'
+import { latestOf } from '../../core/versions/merge.js'
 import type { Dot, Sibling, StoredObject, Timestamp } from '../../core/versions/object.js'
 import { tryDecodeObject } from '../../core/versions/object-codec.js'
 import { contextOf, liveSiblings } from '../../core/versions/read.js'
@@ -29,32 +29,25 @@ export function existedBefore(message: Put, local: StoredObject | undefined, tur
   if (change === 'delete' && live.length === 0)
     return own !== undefined && (conflicts === 'last-write-wins' || wasFirst(message, own, local, wall))
   const applied = isOvertaken(message, latest, turn) ? latest : own
-  const replaced = applied && turn.replaced.replacedBy(hash, applied.stamp)
-  const hadNone = replaced === 0 || replaced === attempt.directStamp
-  if (change === 'delete' && conflicts === 'last-write-wins') return !hadNone
-  // The first coordinator may have missed a value that its version has replaced here. The versions of the
-  // put's attempts are no earlier than its timestamp.
-  return !live.every(isOwn) || (replaced !== undefined && !hadNone && replaced < attempt.stamp)
+  const replaced = applied && turn.replaced.replacedBy(hash, applied.stamp, attempt.stamp)
+  const noted = replaced === undefined ? undefined : replaced !== 0 && replaced !== attempt.directStamp
+  const hasOthers = !live.every(isOwn)
+  // This replica may have received the earlier siblings only together with the put's own version.
+  return conflicts === 'siblings' ? hasOthers || noted === true : (noted ?? hasOthers)
 }
 
 /**
- * Returns the dot of a last-write-wins version, which has no field for the attempt. A put that creates the
- * key and a delete that removes its value use their attempt as the actor, so a retry that finds the version
- * knows whether the key existed.
+ * Returns the dot of a last-write-wins version, which has no field for the attempt. A delete that removes a
+ * value uses its attempt as the actor, so a retry that finds the tombstone knows that the key existed.
  */
 export function lastWriteDot(
-  message: Put,
+  { attempt, change }: Put,
   event: Dot,
   local: StoredObject | undefined,
-  turn: VnodeTurn,
+  wall: Millis,
 ): Dot {
-  const { attempt, change } = message
-  if (attempt === undefined) return event
-  const changesExistence =
-    change === 'delete'
-      ? local !== undefined && liveSiblings(local, expiryTime(message, turn.wall)).length > 0
-      : !existedBefore(message, local, turn)
-  return changesExistence ? { actor: attempt.number, counter: event.counter } : event
+  if (change !== 'delete' || attempt === undefined || local === undefined) return event
+  return liveSiblings(local, wall).length > 0 ? { actor: attempt.number, counter: event.counter } : event
 }
 
 function attemptOf({ dot }: Sibling): Incarnation {
@@ -94,30 +87,42 @@ export function rivalDelete(copy: StoredObject, local: StoredObject): Timestamp 
 }
 
 /**
- * Returns the timestamp of a value that a replica has and that `copy` lacks, if possible the latest one
- * before the put. The replica reports it to the coordinator, which may have missed that write.
+ * Returns the timestamp of the latest value that a replica had before the put in `copy`, or 0. It sees
+ * through the versions of the put's other attempts, so that a coordinator that has missed it learns of it.
  */
-export function otherValue(copy: StoredObject, local: StoredObject, wall: Millis): Timestamp | undefined {
+export function earlierValue(
+  hash: number,
+  copy: StoredObject,
+  local: StoredObject | undefined,
+  turn: Pick<VnodeTurn, 'wall' | 'replaced'>,
+): Timestamp {
   const own = latestOf(copy)
-  let earlier: Timestamp | undefined
-  let later: Timestamp | undefined
-  for (const sibling of liveSiblings(local, wall)) {
-    const { stamp } = sibling
-    if (isFrom(attemptOf(own), sibling) || copy.siblings.some((each) => byDot(each, sibling) === 0)) continue
-    if (stamp < own.stamp) earlier = Math.max(earlier ?? 0, stamp)
-    else later = stamp
+  let latest = 0
+  for (const sibling of local === undefined ? [] : liveSiblings(local, turn.wall)) {
+    const { dot, stamp } = sibling
+    const mayBeOwn = dot.attempt === undefined ? stamp >= own.stamp : isFrom(attemptOf(own), sibling)
+    const earlier = mayBeOwn ? (turn.replaced.replacedBy(hash, stamp, own.stamp) ?? 0) : stamp
+    if (earlier < own.stamp) latest = Math.max(latest, earlier)
   }
-  return earlier ?? later
+  return latest
+}
+
+/** Returns the timestamp of the latest version that a coordinator has from before the put, or 0. */
+export function knownUntil({ attempt }: Put, local: StoredObject | undefined): Timestamp {
+  if (local === undefined || attempt === undefined) return 0
+  return local.siblings.reduce(
+    (latest, { stamp }) => (stamp < attempt.stamp && stamp > latest ? stamp : latest),
+    0,
+  )
 }
 
 /**
- * Whether a value with this timestamp, which a replica has reported, shows that the key existed before a put
- * that did not read first. It must be later than `known`, the coordinator's latest version. For a retry, it
- * may be the version of another attempt, which a replica reports only if that attempt has found a value.
+ * Whether a value with this timestamp, which a replica has reported, preceded a put that did not read first.
+ * It must be later than `known`, the coordinator's latest version, and must not be one of the put's own.
  */
 export function isMissedValue({ attempt, change }: Put, stamp: Timestamp, known: Timestamp): boolean {
-  if (attempt === undefined || change !== 'value' || stamp === attempt.directStamp) return false
-  return known < stamp && (stamp < attempt.stamp || !isFirstAttempt(attempt.number))
+  if (attempt === undefined || change !== 'value') return false
+  return known < stamp && stamp < attempt.stamp && stamp !== attempt.directStamp
 }
 
 /**

@@ -40,8 +40,8 @@ export interface PendingPut {
   hintsDeferred: number
   /** The slots of paused primaries, which get a fallback only once a majority has the version. */
   heldSlots: number
-  /** Whether a primary has refused or lost the version, or the gateway has found one to have failed. */
-  hasFailedPrimary: boolean
+  /** Whether fallbacks may make up the quorum, as they may once a primary has failed or refused. */
+  isSloppy: boolean
   /** The new version, and the deadline for messages that carry it. */
   readonly encoded: Uint8Array
   readonly transitDeadline: Millis

@@ -44,11 +44,12 @@ export function newVersion(
   const { attempt, clockEntriesMax, conflicts } = message
   const original = originalTimestamp(message, turn)
   // A retry uses the gateway's timestamp, which must lose to any write that replaces the first attempt.
+  // A sibling follows that timestamp directly, because it must be later than `issuedAt`.
   const floor = Math.max(state.lastStamp, attempt?.stamp ?? 0)
   const stamp =
     original === undefined
       ? nextWriteTimestamp(local, message.context, floor, turn.wall)
-      : nextWriteTimestamp(local, message.context, original - 1, 0)
+      : nextWriteTimestamp(local, message.context, conflicts === 'siblings' ? original : original - 1, 0)
   state.lastStamp = Math.max(state.lastStamp, stamp)
   const seconds = timestampSeconds(stamp)
   const context = withEarlier(message, seconds)
@@ -56,7 +57,7 @@ export function newVersion(
   if (conflicts === 'siblings') {
     const { actor, counter, line } = inLine(state.lineEnds, event, local, context)
     dot = createDot(actor, counter, line, attempt?.number)
-  } else dot = lastWriteDot(message, event, local, turn)
+  } else dot = lastWriteDot(message, event, local, expiryTime(message, turn.wall))
   const deleted = message.change === 'delete'
   const expires = message.keepExpiry ? earliestExpiry(local, expiryTime(message, turn.wall)) : message.expires
   const sibling: Sibling = {

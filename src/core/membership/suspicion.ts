@@ -21,9 +21,15 @@ export class Suspicion {
   private readonly due: Millis[] = [0]
   private readonly probes: number[] = [0]
   private readonly suspects = new Set<NodeId>()
+  /** The suspects whose silence a pause may explain, until they have ignored another probe. */
+  private readonly excused = new Set<NodeId>()
 
   isSuspected(node: NodeId): boolean {
     return this.suspects.has(node)
+  }
+
+  isExcused(node: NodeId): boolean {
+    return this.excused.has(node)
   }
 
   /** The names of the suspected nodes, for log messages. */
@@ -50,14 +56,16 @@ export class Suspicion {
     if (!this.isAwaited(node)) return false
     this.due[node] = 0
     this.probes[node] = 0
+    this.excused.delete(node)
     return this.suspects.delete(node)
   }
 
-  /** Disregards the node's silence so far, because a pause explains it. */
-  restart(node: NodeId, now: Millis): void {
+  /** Probes a node that has resumed after a pause, as if for the first time. */
+  noteResumed(node: NodeId, now: Millis): void {
     if (!this.isAwaited(node)) return
-    this.clear(node)
-    this.noteRequest(node, now)
+    this.due[node] = now + silenceMs
+    this.probes[node] = 0
+    if (this.suspects.has(node)) this.excused.add(node)
   }
 
   nextDue(): Millis | undefined {
@@ -73,7 +81,7 @@ export class Suspicion {
       const due = this.due[node] as Millis
       if (due === 0 || now < due) continue
       const probes = this.probes[node] as number
-      if (probes > 0 && !this.suspects.has(node)) {
+      if (probes > 0 && (!this.suspects.has(node) || this.excused.delete(node))) {
         this.suspects.add(node)
         isChanged = true
       }

@@ -25,7 +25,7 @@ test.each([
   const local = versionBy(actor)
   const bytes = encodeObject(local, hash)
   const replaced = new ReplacedValues()
-  replaced.note(hash, stamp, hadValue ? stamp - 1 : 0)
+  replaced.note(0, hash, stamp, hadValue ? stamp - 1 : 0)
   const responses = []
   const objects = {
     ...{ objectBytesMax: 1_000, mergedBytesMax: 1_000, put() {}, persist() {} },
