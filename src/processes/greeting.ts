@@ -71,6 +71,8 @@ export interface GreetingResponse extends PeerInfo {
    * process, and for a server that is not shutting down.
    */
   readonly releasing?: readonly ServerAddress[]
+  /** In response to 'answer', whether this is a holder that exits as soon as it has no clients. */
+  readonly exitsWhenUnused?: boolean
   /** Set in the response to 'operate' (base/previous-release.ts). */
   readonly takesCommands?: true
   /** A sample of the holder's shared memory. If it cannot be mapped, reconnect with `memory: 'socket'`. */

@@ -20,13 +20,12 @@ import {
   rulesOf,
 } from '../../import-export/import-lines.js'
 import { makeExistingExact } from '../../owner/catalog/databases.js'
-import { hasClients } from '../../processes/client-marks.js'
 import { aloneFolderOf, checkOwner } from '../../processes/holder-folder.js'
 import { openShared } from '../../processes/open.js'
-import { connectToOperator, endUnusedHolder } from '../../processes/reach-holder.js'
+import { awaitExitingHolder, connectToOperator } from '../../processes/reach-holder.js'
 import { Pipe } from '../../redis-client/pipe.js'
 import { type Reply, ReplyError } from '../../redis-client/reply-reader.js'
-import { lockFileName, processesDirectory } from '../../storage/data-directory.js'
+import { lockFileName } from '../../storage/data-directory.js'
 import {
   type Arguments,
   choiceOption,
@@ -237,7 +236,7 @@ async function attachToDirectory(
       await operator?.close()
       await cluster.close()
       // The next command of a script may copy or replace the files, so the holder must have closed them.
-      if (isClosed && !hasClients(processesDirectory(dir))) await endUnusedHolder(dir)
+      await awaitExitingHolder(dir)
     },
   }
 }
