@@ -72,6 +72,12 @@ test('the check for arrays sees the value that the index has, whatever the codec
   expect(await errorOf(() => asBytes.count(bounded))).toMatchObject(arrayRefusal)
 })
 
+test('an inherited property is no array', async () => {
+  const bucket = cluster.bucket('inherited', { indexes: { by: ['a.constructor'] } })
+  await bucket.put('odd', { a: {}, 'a.constructor': {} })
+  expect(await keysOf(bucket, { from: 0 })).toBe('')
+})
+
 test('an array in a later field matters only to a range that has a bound on it, and includes its entry', async () => {
   const bucket = cluster.bucket('later-arrays', { indexes: { by: ['owner', 'meta.tags'] } })
   await bucket.put('a', { owner: 'ann', meta: { tags: ['news'] } })

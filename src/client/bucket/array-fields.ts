@@ -53,7 +53,8 @@ async function checkField<T>(
 
 /** Finds a field as the nodes do (`Field` in core/indexing/terms.ts). */
 function fieldIn(value: unknown, name: string): unknown {
-  const propertyOf = (owner: unknown, key: string) => (isPlainObject(owner) ? owner[key] : undefined)
+  const propertyOf = (owner: unknown, key: string) =>
+    isPlainObject(owner) && Object.hasOwn(owner, key) ? owner[key] : undefined
   return name.split('.').reduce(propertyOf, value) ?? propertyOf(value, name)
 }
 
