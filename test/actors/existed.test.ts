@@ -240,12 +240,21 @@ describe.each(['siblings', 'last-write-wins'] as const)('with %s', (conflicts) =
     },
   )
 
-  test('an unreachable node gets no writes after it has paused', () => {
+  test('a put goes to a fallback once a primary has refused it', () => {
+    const world = start(5)
+    const [first, ...others] = preference(world, 'cart').slice(0, 3)
+    for (const node of others) world.pause(node, 20_000)
+    world.pass(600)
+    world.jam(first, 20_000)
+    expect(msOf(world, 'lamp', { conflicts })).toBeLessThan(1_000)
+  })
+
+  test.each([0, 3_000])('a node that is unreachable for %i ms gets no writes after a pause', (ms) => {
     const world = start(5)
     const [first] = preference(world, 'cart')
     for (let thread = 0; thread <= 5; thread++) if (thread !== first) separate(world, thread, first)
-    mustPut(world, 'cart', 'lamp', { conflicts })
-    world.pass(3_000)
+    world.client.put('cart', 'lamp', { conflicts })
+    world.pass(ms)
     world.pause(first, 400)
     world.pass(410)
     expect(msOf(world, 'desk', { conflicts, returnPrevious: true })).toBeLessThan(100)

@@ -78,7 +78,7 @@ export function putByCoordinator(
     direct: earlier.direct,
     mayBeStored: earlier.mayBeStored === true,
     tried: [],
-    hasLostCoordinator: false,
+    isSloppy: false,
     attempt: 0,
     requests: [],
   }
@@ -173,8 +173,7 @@ function nextCoordinator(state: GatewayState, put: CoordinatedPut): NodeId | und
 function needsPrimary(state: GatewayState, list: readonly NodeId[], put: CoordinatedPut): boolean {
   const { message } = put.envelope
   const { n, pw, dw } = message
-  const haveAllRefused = put.requests.length === 0 && put.tried.length >= n
-  if (!put.hasLostCoordinator && !haveAllRefused && majorityNeeded(state, list, message) > 0) return true
+  if (!put.isSloppy && majorityNeeded(state, list, message) > 0) return true
   if (pw === 0) return false
   const reached = primariesReached(state, list, n)
   return reached > 0 && Math.max(pw, dw) >= reached
@@ -282,7 +281,7 @@ export const attemptKind: RequestKind<PendingAttempt> = {
     const { put, coordinator, startCount } = pending
     if (!hasDiedOrRestarted(state, coordinator, startCount)) return
     closeAttempt(state, request, put)
-    put.mayBeStored = put.hasLostCoordinator = true
+    put.mayBeStored = put.isSloppy = true
     if (!put.tried.includes(coordinator)) put.tried.push(coordinator)
     if (put.requests.length > 0) return
     const next = mayTryAgain(put) ? nextCoordinator(state, put) : undefined
@@ -380,6 +379,9 @@ export function putFailed(
   closeAttempt(state, envelope.request, put)
   if (!put.tried.includes(coordinator)) put.tried.push(coordinator)
   if (errorTable[message.code].outcome === 'indeterminate') put.mayBeStored = true
+  // An attempt that has given way to a later one shows no failure.
+  const isSuperseded = message.code === 'coordinator-lost'
+  if (!isSuperseded) put.isSloppy = true
   // Whatever another attempt has stored is cleared too, so the put need not wait for a hung coordinator.
   if (isOvertakenByClear(message)) put.mayBeStored ||= put.requests.length > 0
   else if (put.requests.length > 0) return
@@ -389,9 +391,8 @@ export function putFailed(
     return putByCoordinator(state, put.envelope, turn, { mayBeStored: put.mayBeStored, direct: put.direct })
   // The replicas were stalled for so long that the coordinator's copies expired in transit.
   const haveCopiesExpired = message.code === 'quorum-lost' && turn.now > put.begunAt + turn.transitMsMax
-  // This attempt has given way to a later one, whose coordinator has died since.
-  const isSuperseded = message.code === 'coordinator-lost' && put.hasLostCoordinator
-  if ((haveCopiesExpired || isSuperseded) && mayTryAgain(put)) return tryNext(state, put, turn)
+  if ((haveCopiesExpired || (isSuperseded && put.isSloppy)) && mayTryAgain(put))
+    return tryNext(state, put, turn)
   const mayAskNext = !isDecided(put.envelope.message) && put.tried.length < coordinatorsMax
   const isLastOverloaded = message.code === 'overloaded' && nextCoordinator(state, put) === undefined
   if (mayAskNext && isLocalFailure(message) && !isLastOverloaded) tryNext(state, put, turn)

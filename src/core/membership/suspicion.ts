@@ -60,12 +60,13 @@ export class Suspicion {
     return this.suspects.delete(node)
   }
 
-  /** Probes a node that has resumed after a pause, as if for the first time. */
+  /** If a node that has resumed still owes a response, only a new probe shows whether it is reachable. */
   noteResumed(node: NodeId, now: Millis): void {
     if (!this.isAwaited(node)) return
-    this.due[node] = now + silenceMs
+    this.due[node] = now
     this.probes[node] = 0
-    if (this.suspects.has(node)) this.excused.add(node)
+    this.suspects.add(node)
+    this.excused.add(node)
   }
 
   nextDue(): Millis | undefined {
