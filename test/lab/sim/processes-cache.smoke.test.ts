@@ -34,6 +34,8 @@ const pinned = [
   9_100_095,
   // A memoized delete reported a result whose token had been deleted.
   8_810_481,
+  // A memoized delete overtook its own read of the token, and reported no result.
+  177_580_017,
 ]
 
 describe.runIf(process.platform === 'linux')('a simulated cache', () => {

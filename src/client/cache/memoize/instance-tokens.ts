@@ -84,7 +84,10 @@ export class InstanceTokens<T> {
     }
   }
 
-  /** Whether the key has a result that no call can use, because its token has been deleted. Never rejects. */
+  /**
+   * Whether the key has a result that no call can use, because the data has another token by now. A missing
+   * token proves nothing, because the caller's delete can overtake the read. Never rejects.
+   */
   async hasOrphan(dataKey: string, resultKey: string): Promise<boolean> {
     const { entries, keys } = this.cache.context
     try {
@@ -93,7 +96,8 @@ export class InstanceTokens<T> {
         entries.read(stored),
         entries.read(keys.storedKey(resultKey)),
       ])
-      return result !== undefined && !resultTokenOf(token?.value, stored, true)?.isAmong(result.slots)
+      if (token === undefined || result === undefined) return false
+      return !resultTokenOf(token.value, stored, true)?.isAmong(result.slots)
     } catch {
       // The deletes report an invalid key or a closed cluster.
       return false
