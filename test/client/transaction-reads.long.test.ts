@@ -64,6 +64,8 @@ async function disturbed(seed: number) {
   let states: Entry[][] = []
   let writing = Promise.resolve()
   let writesLeft = 0
+  /** The writes are counted only once this many snapshots have been opened. */
+  let snapshotsDue = 0
   const shuffle = async () => {
     const keys = new Set(Array.from({ length: 6 }, () => keyOf(below(size))))
     await write(...[...keys].map((key) => [key, random() < 0.4 ? undefined : below(size)]))
@@ -74,10 +76,11 @@ async function disturbed(seed: number) {
   const writeAfter = (step: Step): Step =>
     async function (...given) {
       const result = await step.apply(this, given)
-      if (writesLeft-- > 0) writing = writing.then(shuffle)
+      if (opened.mock.calls.length < snapshotsDue || writesLeft-- > 0) writing = writing.then(shuffle)
       await writing
       return result
     }
+  const opened = spyOn(snapshots, 'open')
   // A range that reads shared memory sends no request.
   for (const [owner, name] of [
     [core.current.requests, 'send'],
@@ -86,12 +89,25 @@ async function disturbed(seed: number) {
     const disturbedStep = writeAfter((owner as unknown as Record<string, Step>)[name])
     spyOn(owner, name).mockImplementation(disturbedStep)
   }
-  const opened = spyOn(snapshots, 'open')
-  const check = async (read: () => Promise<unknown>, expected: (state: Entry[]) => unknown) => {
+  // A count in shared memory has no step at which a transaction could run, so it is told that one has.
+  let isCounting = false
+  const { watch } = Object.getPrototypeOf(core.activity)
+  spyOn(core.activity, 'watch').mockImplementation((...given) => {
+    const isOutdated = watch.apply(core.activity, given)
+    return () => isOutdated() || (isCounting && opened.mock.calls.length < snapshotsDue)
+  })
+  const check = async (
+    read: () => Promise<unknown>,
+    expected: (state: Entry[]) => unknown,
+    counts = false,
+  ) => {
+    isCounting = counts
     // One transaction makes the read start over, and many make it use a snapshot.
     for (writesLeft of [1, 30]) {
       states = [[...model]]
+      snapshotsDue = writesLeft === 1 ? 0 : opened.mock.calls.length + 1
       const found = await read()
+      snapshotsDue = 0
       await writing
       expect(states.map(expected)).toContainEqual(found)
     }
@@ -124,6 +140,7 @@ it.each(seeds(1, 16))('ranges and counts match one state of the bucket (seed %i)
     await check(
       () => bucket.count({ ...patient, ...bounds }),
       (state) => within(state).length,
+      true,
     )
   }
   expect(opened.mock.calls.length).toBeGreaterThanOrEqual(6)
