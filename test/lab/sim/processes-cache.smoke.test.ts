@@ -36,6 +36,8 @@ const pinned = [
   8_810_481,
   // A memoized delete overtook its own read of the token, and reported no result.
   177_580_017,
+  // A clear that had waited for its turn in the tier got a whole new timeout for hung nodes.
+  256_393_061,
 ]
 
 describe.runIf(process.platform === 'linux')('a simulated cache', () => {
