@@ -49,6 +49,9 @@ interface WatchedBucket {
   conflicts: Conflicts | undefined
 }
 
+/** Returns the r of the default reads that must see a change after its event. */
+export type ReadQuorumOf = (bucket: string, change: { readonly key: Key; readonly copies: number }) => number
+
 export class BucketWatches {
   private readonly buckets = new Map<string, WatchedBucket>()
   private readonly byPrefix = new Map<string, WatchedBucket>()
@@ -62,7 +65,7 @@ export class BucketWatches {
 
   constructor(
     private readonly generations: Generations,
-    private readonly rOf: (bucket: string) => number,
+    private readonly rOf: ReadQuorumOf,
     private readonly timing: Timing,
     private readonly conflictsOf: (bucket: string) => Conflicts | undefined = () => undefined,
   ) {}
@@ -111,7 +114,7 @@ export class BucketWatches {
       changes,
       (change) => {
         const bucket = this.bucketOf(change.key)
-        if (bucket !== undefined) this.coalescer.add(change, this.rOf(bucket.name), at)
+        if (bucket !== undefined) this.coalescer.add(change, this.rOf(bucket.name, change), at)
       },
       (key, stamp) => this.emitCopy(key, stamp),
     )

@@ -14,7 +14,7 @@ import { clearTimeout, queueMicrotask, setTimeout } from '../../runtime/threads/
 import type { RequestOptions } from '../api/api.js'
 import { timeoutOf } from '../arguments/option-checks.js'
 import type { Requests } from '../requests/requests.js'
-import { type BucketWatch, BucketWatches, sweepEveryMs } from './bucket-watches.js'
+import { type BucketWatch, BucketWatches, type ReadQuorumOf, sweepEveryMs } from './bucket-watches.js'
 import { type Timing, threadTiming } from './event-clock.js'
 import { Follower } from './follower.js'
 import { type ChannelListener, Channels } from './subscriptions.js'
@@ -28,8 +28,7 @@ export interface ClientEventsPorts {
   readonly requests: Requests
   readonly timeoutMs: Millis
   readonly generations: Generations
-  /** Returns the default r of a bucket. */
-  readonly rOf: (bucket: string) => number
+  readonly rOf: ReadQuorumOf
   /** Returns the conflict mode of a bucket, or undefined if it has been dropped. */
   readonly conflictsOf?: (bucket: string) => Conflicts | undefined
   /** Returns the nodes whose threads are running. Optional if node changes are announced without delay. */

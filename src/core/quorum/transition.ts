@@ -31,6 +31,14 @@ export function readQuorumOf(current: ChangedQuorums, n: number, r: number): num
   return n === current.n && !current.isJoint ? r : Math.max(current.r, Math.min(r, current.n))
 }
 
+/**
+ * Returns the r by which a write of `copies` replicas is visible once `copies - r + 1` of them have it.
+ * During a transition, a read may also ask replicas beyond those, so more nodes must have the write.
+ */
+export function overlappedQuorum(r: number, copies: number, current: ChangedQuorums | undefined): number {
+  return current?.isJoint ? Math.min(r, current.r - Math.max(0, current.n - copies)) : r
+}
+
 /** A lower r needs a transition only if it still promises to find every write. */
 export function needsTransition(from: ReadQuorum, to: BucketQuorums): boolean {
   return from.n !== to.n || (to.r < from.r && to.r + to.w > to.n)
