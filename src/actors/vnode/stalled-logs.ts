@@ -1,5 +1,5 @@
 // Lets a coordinator that needs the logs of other nodes (dw > 1) go around one that has stalled
-// (actors/stalls.ts). coordinate.ts then asks a replica that has the version in memory to log it too.
+// (actors/stalls.ts). put-slots.ts then asks a replica that has the version in memory to log it too.
 //
 // Invariant: the stalled log's acknowledgement still counts when it arrives, so the quorum is unchanged.
 
