@@ -35,7 +35,7 @@ export class ReplacedValues {
   /**
    * Returns the timestamp of the value that this version replaced, 0 for none, or undefined if that is
    * unknown. It skips the values from `since` on, which other attempts at the same put may have written.
-   * The search is linear, because only retries need it.
+   * The search is linear, because only a coordinator's repeated or overtaken copies and retries need it.
    */
   replacedBy(hash: number, stamp: Timestamp, since = stamp): Timestamp | undefined {
     for (const ring of this.rings) {
