@@ -2,7 +2,15 @@
 
 import { describe, expect, test } from 'vitest'
 import { seededRandom } from '../../dist/base/random.js'
-import { answerOf, hintsOf, mustPut, nodeOf, preference, separate, startWorld } from '../lab/sim/helpers.js'
+import {
+  answerOf,
+  hintsOf,
+  mustPut,
+  preference,
+  separate,
+  startWorld,
+  stopAsAway,
+} from '../lab/sim/helpers.js'
 import { seeds } from '../support/runs.js'
 
 const start = (nodes: number, seed = 1) =>
@@ -29,13 +37,6 @@ function pauseAtRandom(world, nodes, random, { untilMs, gapMsMax }) {
       at += pauseMs
     }
   }
-}
-
-function stop(world, number) {
-  const node = nodeOf(world, number)
-  const exited = node.exitNotice('away', { failure: false })
-  node.die()
-  return exited
 }
 
 test('a direct put gets no coordinator, which could outrun their reports, before a majority has responded', () => {
@@ -143,7 +144,7 @@ describe.each(['siblings', 'last-write-wins'] as const)('with %s', (conflicts) =
     const [first, second] = preference(world, 'cart')
     for (const node of [first, second]) world.pause(node, 9_000)
     world.pass(600)
-    world.schedule(500, () => world.notifySupervisor(stop(world, second)))
+    world.schedule(500, () => stopAsAway(world, second))
     expect(msOf(world, 'lamp', { conflicts })).toBeLessThan(600)
   })
 

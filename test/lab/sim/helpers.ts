@@ -218,13 +218,16 @@ export function expectNoTrace(world: World, key: string): void {
  * Stops the threads of these nodes. They stay down until `world.start()`, and keep their memory and disks.
  */
 export function sendAway(world: World, nodes: readonly NodeId[]): void {
-  for (const number of nodes) {
-    const node = nodeOf(world, number)
-    const exited = node.exitNotice('away', { failure: false })
-    node.die()
-    world.notifySupervisor(exited)
-  }
+  for (const number of nodes) stopAsAway(world, number)
   world.pass(5)
+}
+
+/** Like `sendAway`, but lets no time pass, so a scheduled event can call it. */
+export function stopAsAway(world: World, number: NodeId): void {
+  const node = nodeOf(world, number)
+  const exited = node.exitNotice('away', { failure: false })
+  node.die()
+  world.notifySupervisor(exited)
 }
 
 /** Returns how many hints each running node stores for each other node, keyed by `keeper->owner`. */
