@@ -9,6 +9,7 @@ import type { NodeId } from '../base/units.js'
 import type { Address } from '../core/protocol/address.js'
 import type { NodeView } from '../core/protocol/nodes.js'
 import type { Put } from '../core/protocol/write.js'
+import { majorityOf } from '../core/quorum/transition.js'
 import { startCountOf } from './actor.js'
 
 /** An actor's view of the nodes, indexed by node ID. */
@@ -96,12 +97,17 @@ export function primariesReached(known: KnownNodes, list: readonly NodeId[], n: 
  * can tell whether the key existed. Exact writes have stricter rules of their own.
  */
 export function majorityNeeded(known: KnownNodes, list: readonly NodeId[], { n, w, exact }: Put): number {
-  if (exact || list.length < n || 2 * w <= n) return 0
+  return exact || 2 * w <= n || hasFailedPrimary(known, list, n) ? 0 : majorityOf(n).w
+}
+
+/** Whether any of the n primaries is missing, or is neither healthy nor merely paused. */
+export function hasFailedPrimary(known: KnownNodes, list: readonly NodeId[], n: number): boolean {
+  if (list.length < n) return true
   for (let slot = 0; slot < n; slot++) {
     const node = list[slot] as NodeId
-    if (!isHealthy(known, node) && known.nodes[node]?.state !== 'slow') return 0
+    if (!isHealthy(known, node) && known.nodes[node]?.state !== 'slow') return true
   }
-  return (n >> 1) + 1
+  return false
 }
 
 /** Counts the nodes of the active preference list that would accept a write, from 0 to n. */

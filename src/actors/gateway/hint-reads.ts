@@ -9,12 +9,13 @@ import type { NodeId, RequestId } from '../../base/units.js'
 import { singleAddress } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { HintFetched } from '../../core/protocol/hint.js'
-import { noteHintFound, noteReadFailed } from '../../core/quorum/tally.js'
+import { countBits, noteHintFound, noteReadFailed } from '../../core/quorum/tally.js'
+import { majorityOf } from '../../core/quorum/transition.js'
 import { preferenceList } from '../../core/ring/preference.js'
 import { partitionOf, type Ring } from '../../core/ring/ring.js'
 import { merge } from '../../core/versions/merge.js'
 import { decodeObject } from '../../core/versions/object-codec.js'
-import { readableFallbacks } from '../active-preference.js'
+import { hasFailedPrimary, readableFallbacks } from '../active-preference.js'
 import type { GatewayTurn } from '../actor.js'
 import { settleRead } from './read-verdict.js'
 import type { GatewayState, HintRead, PendingRead } from './state.js'
@@ -36,6 +37,23 @@ export function slotsWithHints(
     if (turn.hasHintsBeside(replicas[slot] as NodeId, passedOver)) slots |= 1 << slot
   }
   return slots
+}
+
+type CountedRead = Pick<PendingRead, 'tally' | 'replicas'>
+
+/**
+ * Whether a read with a small r must not yet count the primaries that may be missing hinted writes. While
+ * nodes only pause, a write reaches a majority of primaries, and too few have responded to include one.
+ */
+export function mayMissMajority(state: GatewayState, { tally, replicas }: CountedRead): boolean {
+  const { n, r, failed, mayLackHints, primariesResponded } = tally
+  if (mayLackHints === 0 || failed !== 0 || hasFailedPrimary(state, replicas, n)) return false
+  return Math.max(r, countBits(primariesResponded)) < majorityOf(n).r
+}
+
+/** Whether a primary has received its hints since the read began, so that a new read need not wait. */
+export function wereHintsDelivered({ tally, replicas }: CountedRead, turn: GatewayTurn): boolean {
+  return (tally.mayLackHints & tally.complete & ~slotsWithHints(replicas, turn)) !== 0
 }
 
 /**

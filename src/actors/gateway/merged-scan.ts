@@ -20,9 +20,9 @@ import { tryDecodeObject } from '../../core/versions/object-codec.js'
 import { liveSiblings } from '../../core/versions/read.js'
 import { hasDiedOrRestarted, isAlive } from '../active-preference.js'
 import { type GatewayTurn, startCountOf } from '../actor.js'
-import { slotsWithHints } from './hint-reads.js'
+import { mayMissMajority, slotsWithHints, wereHintsDelivered } from './hint-reads.js'
 import { collectHints, hasFullDisk, hintSources } from './hints-first.js'
-import { addPending, awaitCatchUp, fail, type RequestKind } from './pending-requests.js'
+import { addPending, awaitCatchUp, fail, isPastDeadline, type RequestKind } from './pending-requests.js'
 import type { GatewayState, HintQuery, PendingScan, ReadPage, ReadRow } from './state.js'
 
 /** How long to wait for other replicas if one that responded may be missing writes still stored as hints. */
@@ -157,6 +157,13 @@ export const scanKind: RequestKind<PendingScan> = {
   due(state, request, pending, turn) {
     const { isStrict } = pending.envelope.message
     if (isStrict || pending.tally.mayLackHints === 0 || turn.now < pending.hintsDue) return false
+    if (mayMissMajority(state, pending)) {
+      const isOutdated = wereHintsDelivered(pending, turn) && !isPastDeadline(pending, turn)
+      if (!isOutdated || state.ring === undefined) return false
+      state.pending.delete(request)
+      readAllReplicas(state, state.ring, pending.envelope, turn)
+      return true
+    }
     pending.tally.mayLackHints = 0
     settleScan(state, request, pending, turn)
     return true
