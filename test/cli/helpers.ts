@@ -11,7 +11,7 @@ import { isWindows } from '../support/platform.js'
 
 export { temporary } from '../runtime/threads/cluster-helpers.js'
 
-const command = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url))
+export const command = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url))
 
 export interface Ended {
   readonly status: number | null
