@@ -58,6 +58,8 @@ export class RelayedCalls {
   private unsentMessages = 0
   private readonly sent = new Map<number, SentCall>()
   private lastSent = 0
+  /** Counts the responses that have let further calls leave. A batch can also leave for a hung holder. */
+  private moves = 0
   private batches = 0
   private isHeld = false
   private readonly batch = new Writer()
@@ -100,10 +102,10 @@ export class RelayedCalls {
   progress(): () => boolean {
     const { unsent } = this
     const { last } = unsent
-    let { lastSent } = this
+    let { moves } = this
     return () => {
-      const hasMoved = lastSent !== this.lastSent
-      lastSent = this.lastSent
+      const hasMoved = moves !== this.moves
+      moves = this.moves
       return hasMoved && last !== undefined && unsent.has(last)
     }
   }
@@ -170,7 +172,9 @@ export class RelayedCalls {
       this.noteLease(open, result)
       open.resolve(result)
     }
+    const { lastSent } = this
     this.flush()
+    if (this.lastSent !== lastSent) this.moves++
   }
 
   /** Records a lease synchronously, because the next message may report that it has ended. */

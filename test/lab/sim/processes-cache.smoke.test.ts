@@ -38,6 +38,8 @@ const pinned = [
   177_580_017,
   // A clear that had waited for its turn in the tier got a whole new timeout for hung nodes.
   256_393_061,
+  // A batch that left for a hung holder restarted the timeouts of the changes behind it.
+  8_840_116,
 ]
 
 describe.runIf(process.platform === 'linux')('a simulated cache', () => {

@@ -178,3 +178,13 @@ test('when the holder shuts down, sent calls are answered and the others decline
     declined,
   ])
 })
+
+test('a waiting call moves up when the holder responds, but not when a batch merely leaves', async () => {
+  const { client, posted, deliver } = connect()
+  for (let at = 0; at < 6 * limits.turnMessagesMax; at++) void client.send(read(`k${at}`))
+  const hasMoved = client.progress()
+  await setImmediate()
+  expect([posted.length, hasMoved()]).toEqual([4, false])
+  await deliver()
+  expect([hasMoved(), hasMoved()]).toEqual([true, false])
+})
