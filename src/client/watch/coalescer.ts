@@ -119,13 +119,8 @@ export class ChangeCoalescer {
     const correctsLast = record.last?.isMerged === true || (wasUnchanged && version.effect === 'changed')
     if ((isNewReplica && surplus === 0) || (correctsLast && surplus >= 0)) this.emitOnce(record, version)
     // No further report follows an old version that all replicas have, as in a download from the home.
-    if (
-      report.isOld &&
-      kind !== 'expire' &&
-      version.replicas.length === copies &&
-      record.versions.length === 1
-    )
-      this.records.delete(key)
+    const isOnAll = version.replicas.length === Math.max(copies, version.needed)
+    if (report.isOld && kind !== 'expire' && isOnAll && record.versions.length === 1) this.records.delete(key)
   }
 
   /** If the later write had no event, this replica has returned values that no event has corrected. */

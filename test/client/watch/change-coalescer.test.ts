@@ -6,6 +6,7 @@ import { expect, test } from 'vitest'
 import type { Key } from '../../../dist/base/units.js'
 import { ChangeCoalescer, type KeyChange } from '../../../dist/client/watch/coalescer.js'
 import type { ReportedChange } from '../../../dist/core/protocol/changes-codec.js'
+import { overlappedQuorum } from '../../../dist/core/quorum/transition.js'
 import { runs } from '../../support/runs.js'
 
 const key = 'b\0k' as Key
@@ -33,6 +34,16 @@ test('an event is emitted once, when every read of r replicas would see the writ
   expect(stamps()).toEqual([1])
   changes.add(told(1, 3), 2, 0)
   expect(stamps()).toEqual([1])
+})
+
+test.each([false, true])('while n is lowered to 1, an event waits for two replicas (old: %s)', (isOld) => {
+  const { changes, stamps } = watching()
+  const r = overlappedQuorum(1, 1, { n: 3, r: 2, isJoint: true })
+  const counts = [1, 2, 3].map((replica) => {
+    changes.add(told(1, replica, { copies: 1, isOld }), r, 0)
+    return stamps().length
+  })
+  expect(counts).toEqual([0, 1, 1])
 })
 
 test('with a slow replica, an event is emitted early and again when reads can see the write', () => {
