@@ -1,4 +1,4 @@
-// With r = 1 and w = 3, a read sees the last write even if its only responsive primary has yet to get the hint.
+// With r = 1 and w = 3, a read sees the last write even if its only responsive primary awaits the hint.
 
 import { describe, expect, test } from 'vitest'
 import { internalKey } from '../../dist/lab/sim/client.js'
