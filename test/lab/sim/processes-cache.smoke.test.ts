@@ -40,6 +40,8 @@ const pinned = [
   256_393_061,
   // A batch that left for a hung holder restarted the timeouts of the changes behind it.
   8_840_116,
+  // A node that restarted while a new holder read the stored invalidations emptied a kept cache.
+  8_841_798,
 ]
 
 describe.runIf(process.platform === 'linux')('a simulated cache', () => {

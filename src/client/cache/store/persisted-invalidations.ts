@@ -7,14 +7,18 @@
 
 import { RingspunError } from '../../../base/errors.js'
 import { invalidationRowPrefix } from '../../../base/internal-key.js'
+import { retry } from '../../../base/retry.js'
 import type { Millis } from '../../../base/units.js'
 import { type Invalidations, slotFromText, slotToText } from '../../../runtime/shared/invalidations.js'
+import { now, threadClock } from '../../../runtime/threads/clock.js'
 import type { ClusterBucket } from '../../bucket/bucket.js'
 import type { ClusterCore } from '../../cluster/core.js'
 import { type CallDeadline, stepOf } from '../../requests/window/deadline.js'
 
 /** The timeout for reading the persisted invalidations. It is long because a failure empties the cache. */
 const restoreMsMax: Millis = 60_000
+/** How long to wait for a node that is down. Reads of the cache wait meanwhile. */
+const restartMsMax: Millis = 5_000
 /** No application key starts with this prefix (key-space.ts). */
 const prefix = invalidationRowPrefix
 
@@ -29,7 +33,7 @@ export class PersistedInvalidations {
     private readonly invalidations: Invalidations,
     invalidateAll: () => void,
   ) {
-    this.restored = this.restore().then(
+    this.restored = this.restoreAcrossRestarts().then(
       () => {
         this.isRestored = true
       },
@@ -40,6 +44,17 @@ export class PersistedInvalidations {
         this.isRestored = true
       },
     )
+  }
+
+  /** Each row has one replica, so a listing fails while any node restarts. */
+  private async restoreAcrossRestarts(): Promise<void> {
+    try {
+      await this.restore()
+    } catch (error) {
+      if (!isUnavailable(error)) throw error
+      const policy = { deadline: now() + restartMsMax, isRetryable: isUnavailable }
+      await retry(threadClock, policy, () => this.restore())
+    }
   }
 
   private async restore(): Promise<void> {
@@ -86,4 +101,8 @@ export class PersistedInvalidations {
       }),
     )
   }
+}
+
+function isUnavailable(error: unknown): boolean {
+  return error instanceof RingspunError && error.code === 'unavailable'
 }
