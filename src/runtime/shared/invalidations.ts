@@ -222,11 +222,11 @@ export class Invalidations {
     return (this.doubles[goneAt + slot] as number) > number
   }
 
-  /** Encodes all of a slot's numbers for storage on disk. */
-  row(slot: number): Buffer {
+  /** Encodes all of a slot's numbers for storage on disk. `asGone` treats stale entries as gone. */
+  row(slot: number, asGone = false): Buffer {
     const { doubles } = this
     const row = Buffer.alloc(24)
-    for (const [index, at] of [timesAt, goneAt, changedAt].entries())
+    for (const [index, at] of [timesAt, asGone ? changedAt : goneAt, changedAt].entries())
       row.writeDoubleLE(doubles[at + slot] as number, index * 8)
     return row
   }

@@ -3,6 +3,7 @@
 import { expect, test, vi } from 'vitest'
 import { RingspunError } from '../../../dist/base/errors.js'
 import { PersistedInvalidations } from '../../../dist/client/cache/store/persisted-invalidations.js'
+import { createInvalidations, Invalidations } from '../../../dist/runtime/shared/invalidations.js'
 
 test.each([
   ['keeps the cache while a node restarts', ['unavailable', 'unavailable'], 3, 0],
@@ -20,4 +21,18 @@ test.each([
   expect(numbers.isRestored).toBe(true)
   expect(scanEntries).toHaveBeenCalledTimes(listings)
   expect(invalidateAll).toHaveBeenCalledTimes(clears)
+})
+
+test.each([
+  ['readable', () => [], false],
+  ['unreadable', () => expect.unreachable(), true],
+])('if the rows are %s, a stale invalidation is stored accordingly', async (_, scanEntries, isGone) => {
+  const [table, next] = [1, 2].map(() => new Invalidations(createInvalidations()))
+  const core = { current: { requests: { continueCall: (call) => call() } } }
+  const bucket = { scanEntries, properties: {}, put: (_key, row) => next.restore(7, row) }
+  const numbers = new PersistedInvalidations(core, bucket, table, () => {})
+  await numbers.untilRestored()
+  table.raise([7], 'stale', 1)
+  await numbers.keep([7])
+  expect([next.isVoid(7, 0), next.isGone(7, 0)]).toEqual([true, isGone])
 })

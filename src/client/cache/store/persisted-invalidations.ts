@@ -25,6 +25,8 @@ const prefix = invalidationRowPrefix
 export class PersistedInvalidations {
   readonly restored: Promise<void>
   isRestored = false
+  /** True if the stored numbers are unknown, so that a new row must cover whatever the old one had. */
+  private areLost = false
 
   /** Calls `invalidateAll` if the numbers cannot be read, so that the cache starts empty. */
   constructor(
@@ -41,6 +43,7 @@ export class PersistedInvalidations {
         // A client that has closed reads no more entries, and must not empty the cache for the others.
         if (error instanceof RingspunError && error.code === 'closed') return
         invalidateAll()
+        this.areLost = true
         this.isRestored = true
       },
     )
@@ -80,6 +83,13 @@ export class PersistedInvalidations {
     await this.keep(slots.filter((_, at) => rows[at]?.expiresAt !== 0))
   }
 
+  /** Until this has resolved, the row of a 'stale' invalidation would erase that of an earlier 'gone'. */
+  async untilRestored(): Promise<void> {
+    await this.restored
+    if (!this.isRestored)
+      throw new RingspunError('closed', 'the cluster was closed while a cache was opening')
+  }
+
   /**
    * Persists the numbers of these slots. Another thread may raise a slot concurrently, so the write is
    * repeated until it matches the table.
@@ -91,7 +101,7 @@ export class PersistedInvalidations {
     await Promise.all(
       slots.map(async (slot) => {
         for (let kept: Buffer | undefined; ;) {
-          const row = this.invalidations.row(slot)
+          const row = this.invalidations.row(slot, this.areLost)
           if (kept?.equals(row) === true) return
           await this.core.current.requests.continueCall(() =>
             this.bucket.put(prefix + slotToText(slot), row, options),
