@@ -97,6 +97,8 @@ test('no node counts as slow at the moment when a request wakes an idle cluster'
   if (status.isIdle) await new Promise(setImmediate)
   expect(status.isIdle).toBe(false)
   expect(cluster.status().nodes.map(({ state }) => state)).toEqual(['up', 'up', 'up'])
+  // Otherwise the cluster is awake for only 50 ms. No node 4 is running that could reset this counter.
+  status.setCounter(4, 'busyAt', now() + 60_000)
   await read
   await until('the nodes are awake', () => status.isAwake)
 })
