@@ -3,17 +3,20 @@
 // place. A range query must return each key at the place of a write that a get could return. Each query
 // runs twice: on shared memory if possible, and with messages.
 
+import { limits } from '../../base/limits.js'
 import { type Random, randomBelow } from '../../base/random.js'
 import type { Key, Millis } from '../../base/units.js'
 import { boundsAfter, end, type Page } from '../../core/indexing/pages.js'
 import { keyAt, termsOf } from '../../core/indexing/terms.js'
 import { textsIn } from '../../core/protocol/key-list.js'
 import type { Range } from '../../core/protocol/range.js'
+import { latestOf } from '../../core/versions/merge.js'
 import { unkept } from '../../runtime/shared/shared-ranges.js'
 import type { Checks } from './checks.js'
 import { internalKey, keyOf } from './client.js'
 import { placeField, type SimWritten } from './oracle.js'
 import type { SimOperation } from './plan.js'
+import { copiesOf, type Replica } from './replicas.js'
 import { nothingSeen, type Sessions } from './sessions.js'
 
 /** The prefix of this workload's keys. */
@@ -80,9 +83,20 @@ export class Ranging {
     }
     const counted = read({ ...first, limit: 0 })
     const listed = [...query.proposed.values()].flat().length
-    if (typeof counted === 'object' && counted.count !== listed)
+    if (typeof counted !== 'object' || counted.count === listed) return counted
+    // Each page uses the replicas that have its entries in memory. A single page uses those of the count.
+    const whole = read({ ...first, limit: limits.sharedCountMax })
+    const isLikeWhole = typeof whole === 'object' && whole.entries.length === counted.count
+    if (!isLikeWhole || Math.abs(counted.count - listed) > this.surplusVersions(query))
       this.checks.fail('a range is wrong', `it has ${listed} entries, but its count is ${counted.count}`)
     return counted
+  }
+
+  /** Counts the versions by which the replicas of the query's keys differ. */
+  private surplusVersions({ due }: RangeQuery): number {
+    const stampOf = (copy: Replica) => (typeof copy === 'object' ? latestOf(copy).stamp : copy)
+    const versionsOf = (key: string) => new Set(copiesOf(this.sessions.world, key).map(stampOf)).size
+    return due.keys().reduce((sum, key) => sum + versionsOf(key) - 1, 0)
   }
 
   private send(operation: SimOperation, message: Range, query: RangeQuery): void {

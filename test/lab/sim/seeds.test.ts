@@ -10,6 +10,8 @@ const pinned = [
   757_972_008,
   // A key expires on disk and is deleted, and then the clock moves back to before its expiry.
   9_200_349,
+  // The pages of a range and its count come from different replicas, after a write with w = 1.
+  8_940_678,
 ]
 
 it.each([9, 10, 11, ...pinned])(
