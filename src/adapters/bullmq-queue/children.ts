@@ -230,7 +230,9 @@ export async function removeLinks(family: Family): Promise<void> {
 
 // Releasing the parent
 
-const settledStates = ['processed', 'ignored', 'failed', 'forgotten'] as const
+/** A `failed` link does not let the parent run, even before that failure has been applied to it. */
+const releasingStates = ['processed', 'ignored', 'forgotten'] as const
+const settledStates = [...releasingStates, 'failed'] as const
 
 /** Counts the children that were accepted, never too many, although their links move meanwhile. */
 export async function countAccepted(family: Family): Promise<number> {
@@ -245,10 +247,10 @@ export async function countAccepted(family: Family): Promise<number> {
   return keys.size
 }
 
-/** Whether the outcomes of at least `expected` children are known. Only a restore can lose one. */
+/** Whether at least `expected` children have released the parent. Only a restore can lose an outcome. */
 async function hasOutcomes(family: Family, expected = 0): Promise<boolean> {
   let missing = expected
-  for (const state of settledStates) if (missing > 0) missing -= await countLinks(family, state)
+  for (const state of releasingStates) if (missing > 0) missing -= await countLinks(family, state)
   return missing <= 0
 }
 

@@ -21,8 +21,9 @@ test.each([...new Set([...seeds(1, 40), ...pinned, ...freshSeeds(25)])])(
 )
 
 // Seed 15 reuses a custom id, and seed 30 loses the acknowledgement of a flow's commit. Seed 65213039
-// restores a child's result together with the child, but without its own children.
-test.each([...new Set([...seeds(1, 40), 15, 30, 65213039, ...freshSeeds(50).slice(25)])])(
+// restores a child's result together with the child, but without its own children. In seed 357334041, a
+// restored parent is taken just after its child has failed.
+test.each([...new Set([...seeds(1, 40), 15, 30, 65213039, 357334041, ...freshSeeds(50).slice(25)])])(
   'the invariants hold if an outage follows each lost acknowledgement, with seed %i',
   async (seed) => {
     expect(await simulate(bullmq, seed, true)).toEqual([])

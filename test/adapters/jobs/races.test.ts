@@ -147,6 +147,16 @@ test('a restored parent fails if a result is missing, although it gained a child
   expect((await take())?.deferredFailure).toBe('a child job is missing from the restored backup')
 })
 
+test('a restored parent does not run if the failure of its child is linked, but not yet applied', async () => {
+  const store = new MemoryStore()
+  const { addFlow, completeNext, take } = await startProcess(store)
+  await addFlow('first')
+  await completeNext('one')
+  const { storedKey, ...link } = inList(store, 'processed')[0]
+  store.write(storedKey, { ...link, list: link.list.replace('processed', 'failed'), value: undefined })
+  expect((await take())?.deferredFailure).toBe('child bull:q:first failed')
+})
+
 type Process = Awaited<ReturnType<typeof startProcess>>
 type Fault = Parameters<Faults['happens']>[0]
 
