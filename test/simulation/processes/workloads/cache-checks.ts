@@ -4,7 +4,7 @@
 import type { Millis } from '../../../../dist/base/units.js'
 import { KeyFences } from '../../../../dist/client/cache/store/key-fences.js'
 import { declareConditions } from '../conditions.js'
-import { type Call, type Disturbance, nothing, recoveryMs } from '../history.js'
+import { type Call, type Client, type Disturbance, nothing, recoveryMs } from '../history.js'
 import { type CacheFacts, isChange, loaderFailure, loaderMsMax } from './cache/facts.js'
 import { everyKey } from './cache/key-layout.js'
 import { oversizedBytes } from './cache/recorder.js'
@@ -23,6 +23,7 @@ const calmMsMax: Millis = 3 * loaderMsMax + 1_000
 /** The default `ttl`, less its jitter. */
 const freshMsMin: Millis = 54_000
 const expirySlackMs: Millis = 50
+const firstOpeningMs: Millis = 50
 /** Outside of faults, a call has found the load that it waits for within this time. */
 const joiningMsMax: Millis = 100
 const entryOverheadBytes = 200
@@ -132,6 +133,16 @@ function mayLoseEntries(
   return !isKeeper || others.length > 0 || (isCrash && clears.some(({ startedAt }) => startedAt < until))
 }
 
+/**
+ * The first thread that gives a kept cache a tier marks its entries as stale. If that is a socket client, or
+ * one that has yet to learn of the first, the mark can reach the holder after another thread's first write.
+ */
+function meetsFirstOpening(write: Call, clients: readonly Client[], { settings, tier }: CacheFacts): boolean {
+  if (tier === undefined || settings.keep !== 'restart') return false
+  const until = Math.min(...clients.map(({ openedAt }) => openedAt)) + firstOpeningMs
+  return write.startedAt < until && clients.some(({ usesSocket, openedAt }) => usesSocket && openedAt < until)
+}
+
 /** Other threads do not wait for a paused one, so it removes the loaded value that its tier was storing. */
 function interruptsTierWrite({ kind, from, client }: Disturbance, load: Call, { tier }: CacheFacts): boolean {
   if (tier === undefined || kind !== 'pause-client' || client !== load.client) return false
@@ -207,6 +218,7 @@ function checkRetention(
     ]
     if (rivals.some((call) => !isAfter(call) && !isBefore(call))) continue
     if (losses.some(({ from }) => from > write.startedAt && from < read.endedAt)) continue
+    if (meetsFirstOpening(write, history.clients, facts)) continue
     if (!isSet && history.disturbances.some((each) => interruptsTierWrite(each, write, facts))) continue
     fail(
       isDelete ? 'a delete does not report the value' : 'a cache loses an entry without a reason',
