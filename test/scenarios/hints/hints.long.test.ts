@@ -1,6 +1,6 @@
 // "Always writeable", on real threads. Two of three primaries are blocked or dead, and every write succeeds.
-// Their hints are delivered later, and all replicas end up equal. A node fails through a blocked event loop
-// or `terminate()`.
+// Beside two blocked primaries, that takes w = 1. Their hints are delivered later, and all replicas end up
+// equal. A node fails through a blocked event loop or `terminate()`.
 
 import { describe, expect, test } from 'vitest'
 import type { LocalCluster } from '../../../dist/owner/cluster/cluster.js'
@@ -40,7 +40,7 @@ async function expectEqualReplicas(cluster: LocalCluster, keys: readonly string[
 describe.each(['in a directory', 'in memory only'])('%s', (where) => {
   const options = () => ({ nodes: 5, ...(where === 'in a directory' ? { dir: temporary() } : {}) })
 
-  test('every put succeeds while two of five nodes are blocked for seconds, and the hints are delivered', async () => {
+  test('every put with w = 1 succeeds while two of five nodes are blocked, and the hints are delivered', async () => {
     const cluster = await openCluster(options())
     const bucket = cluster.bucket<number>('kept', { conflicts: 'last-write-wins' })
     const away = (cluster.admin.ring().preferences[0] ?? []).slice(0, 2)
@@ -49,7 +49,7 @@ describe.each(['in a directory', 'in memory only'])('%s', (where) => {
     const keys = Array.from({ length: 1_000 }, (_, i) => `k${i}`)
     await bucket.putMany(
       keys.map((key, i) => [key, i] as const),
-      { w: 3, dw: 0, timeout: 20_000 },
+      { w: 1, dw: 0, timeout: 20_000 },
     )
     // The nodes are still blocked, so no write waited for them. Poll, because on a busy machine a node may
     // have been slow earlier, and only just be detected again.
