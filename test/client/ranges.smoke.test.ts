@@ -1,6 +1,6 @@
 // Tests which values an index holds, and how a range treats its bounds, offset and cursor.
 
-import { expect, test, vi } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import type { Bucket, RangeOptions } from '../../dist/index.js'
 import { SharedRanges } from '../../dist/runtime/shared/shared-ranges.js'
 import { errorOf, openShared } from './helpers.js'
@@ -145,6 +145,25 @@ test('an offset does not count expired entries', async () => {
   await keysOf(bucket, {})
   await vi.waitFor(async () => expect(await bucket.has('a')).toBe(false), { timeout: 5_000, interval: 1 })
   expect(await keysOf(bucket, { offset: 1 })).toBe('c')
+})
+
+test('a page lists a key once, although one step or two propose it twice', async () => {
+  const bucket = await bucketOf('proposed-twice', { a: 1, gone: 2 })
+  const read = vi.spyOn(SharedRanges.prototype, 'read')
+  onTestFinished(() => read.mockRestore())
+  const propose = async () => {
+    await keysOf(bucket, {})
+    return read.mock.results.at(-1)?.value?.entries
+  }
+  await expect.poll(propose).toHaveLength(2)
+  const page = read.mock.results.at(-1)?.value
+  const [a, gone] = page.entries
+  await bucket.delete('gone')
+  read.mockReturnValueOnce({ ...page, entries: [a, a] })
+  expect(await keysOf(bucket, {})).toBe('a')
+  read.mockReturnValueOnce({ ...page, entries: [a, gone], isCut: true })
+  read.mockReturnValueOnce({ ...page, entries: [a], isCertain: true })
+  expect(await keysOf(bucket, { limit: 2, values: false })).toBe('a')
 })
 
 test('a null cursor starts at the first page', async () => {

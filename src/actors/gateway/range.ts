@@ -301,7 +301,10 @@ function areEntriesVouchedFor(
   return areVouchedFor(ring, envelope.message, textsIn(entries), listed, counts)
 }
 
-/** Whether r complete primaries have listed each entry. Lagging and former replicas list outdated ones. */
+/**
+ * Whether r complete primaries have listed each entry, and each key has only one. Lagging and former replicas
+ * list outdated entries, and if r <= n / 2, even r of them can.
+ */
 export function areVouchedFor(
   ring: Ring,
   { prefix, fields, n, r }: Pick<Range, 'prefix' | 'fields' | 'n' | 'r'>,
@@ -309,8 +312,11 @@ export function areVouchedFor(
   listed: ReadonlyMap<NodeId, ReadonlySet<string>>,
   counts: (node: NodeId, partition: Partition) => boolean,
 ): boolean {
+  const keys = new Set<Key>()
   return entries.every((entry) => {
     const key = (prefix + entry.slice(keyAt(entry, fields.length))) as Key
+    if (keys.has(key)) return false
+    keys.add(key)
     const partition = partitionOf(ring, hashOf(ring, key))
     const vouches = (node: NodeId, slot: number) =>
       slot < n && listed.get(node)?.has(entry) === true && counts(node, partition)

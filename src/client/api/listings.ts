@@ -188,9 +188,10 @@ export type RangeResult<T, K extends keyof KeyTypes = 'bytes', Missing = undefin
 export interface Ranges<T, Index extends string = string> {
   /**
    * Reads keys and values in order. A page includes every write that was acknowledged before the call. A key
-   * that moves between two pages may appear twice or not at all. A range waits while the nodes build its
-   * index, or the key order of the bucket. If that takes too long, it fails with `deadline` and
-   * `details.percentBuilt`. A page, or a loop over all pages, never shows half of a transaction.
+   * that moves in the index meanwhile may be missing, or appear in two pages, but never twice in one. A range
+   * waits while the nodes build its index, or the key order of the bucket. If that takes too long, it fails
+   * with `deadline` and `details.percentBuilt`. A page, or a loop over all pages, never shows half of a
+   * transaction.
    * @example
    * const page = await orders.range({ index: 'byCustomer', equals: ['ann'], reverse: true, limit: 20 })
    * @example

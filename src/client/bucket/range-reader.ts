@@ -4,6 +4,7 @@
 //
 // Invariant: each entry is placed by the value that was read, so a page is in order despite concurrent
 // writes. Its presence, position and values are judged at one instant, so it cannot expire in between.
+// A key that is moving can be proposed at several places, and is listed at the first one that is confirmed.
 
 import { limits } from '../../base/limits.js'
 import { timeLeft } from '../../base/retry.js'
@@ -108,6 +109,7 @@ export class RangeReader<T, K extends keyof KeyTypes> {
     const { limit, isReverse, waits } = query
     const until = now() + timeoutOf(waits, core.current)
     const entries: ListedEntry<T, K>[] = []
+    const seen = query.fields.length > 0 ? new Set<string>() : undefined
     const { n, r, w } = bucket.properties
     // Unless the quorums overlap, only a get is sure to see this thread's own writes.
     const skipsKeys = !query.hasValues && this.trustsLists && r + w > n
@@ -125,7 +127,11 @@ export class RangeReader<T, K extends keyof KeyTypes> {
       const confirmed = isCertain
         ? await pace.map(proposed, (entry) => withoutValue<T, K>(query, entry))
         : await confirm<T, K>(bucket, core, query, proposed, span, left, view.snapshot)
-      for (const { listed } of confirmed) entries.push(listed)
+      for (const { key, listed } of confirmed) {
+        if (seen?.has(key)) continue
+        seen?.add(key)
+        entries.push(listed)
+      }
       if (last === undefined) return { entries, cursor: undefined }
       this.rest = boundsAfter(this.rest, last, isReverse)
       if (entries.length >= limit) return { entries, cursor: cursorOf(last) }
@@ -181,6 +187,7 @@ export function fetchEntries(
 }
 
 interface Confirmed<T, K extends keyof KeyTypes> {
+  readonly key: string
   readonly entry: string
   readonly listed: ListedEntry<T, K>
 }
@@ -194,7 +201,8 @@ function withoutValue<T, K extends keyof KeyTypes>(
   { fields, isText }: PageQuery,
   entry: string,
 ): Confirmed<T, K> {
-  return { entry, listed: listedEntry(publicKey<K>(entry.slice(keyAt(entry, fields.length)), isText), []) }
+  const key = entry.slice(keyAt(entry, fields.length))
+  return { key, entry, listed: listedEntry(publicKey<K>(key, isText), []) }
 }
 
 /** Reads the proposed keys, and returns in order those whose current value lies within the span. */
@@ -208,7 +216,7 @@ async function confirm<T, K extends keyof KeyTypes>(
   snapshot: Snapshot | undefined,
 ): Promise<Confirmed<T, K>[]> {
   const keys = proposed.map((entry) => entry.slice(keyAt(entry, fields.length)))
-  const found = new Map<string, Confirmed<T, K>>()
+  const found = new Array<Confirmed<T, K> | undefined>(keys.length)
   let hasMoved = false
   const visit: Visitor = (at, object) => {
     const key = keys[at] as string
@@ -227,10 +235,10 @@ async function confirm<T, K extends keyof KeyTypes>(
     if (hasStoredValues)
       values = plainValues(object, 'auto', true, core.current.memo, undefined, readAt) as T[]
     else if (hasValues) values = bucket.valuesOf(object, true, undefined, readAt)
-    found.set(key, { entry, listed: listedEntry(named, values) })
+    found[at] = { key, entry, listed: listedEntry(named, values) }
   }
   if (snapshot === undefined) await readKeys(bucket, core, keys, waits, visit)
   else await readSnapshotKeys(bucket, snapshot, keys, visit)
-  if (!hasMoved) return keys.map((key) => found.get(key)).filter((each) => each !== undefined)
-  return [...found.values()].sort((a, b) => (a.entry < b.entry === isReverse ? 1 : -1))
+  const confirmed = found.filter((each) => each !== undefined)
+  return hasMoved ? confirmed.sort((a, b) => (a.entry < b.entry === isReverse ? 1 : -1)) : confirmed
 }

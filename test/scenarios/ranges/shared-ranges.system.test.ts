@@ -68,8 +68,10 @@ test('no entry is missing while entries move, a node is killed, and another one 
     })
     for (let round = 0; round < 30 || !isOver; round++) {
       const moves = moveAll()
-      for (let read = 0; read < 10; read++)
-        expect((await bucket.range({ index: 'by' })).entries).toHaveLength(20)
+      for (let read = 0; read < 10; read++) {
+        const { entries } = await bucket.range({ index: 'by', keyType: 'text' })
+        expect(entries.map(({ key }) => key).sort()).toEqual(keys.toSorted())
+      }
       await moves
     }
     await ended
@@ -78,6 +80,21 @@ test('no entry is missing while entries move, a node is killed, and another one 
   await expect.poll(() => cluster.status().nodes.every(({ state }) => state === 'up')).toBe(true)
   cluster.admin.plan({ join: 1 })
   await readDuring(cluster.admin.commit())
+})
+
+test('with r = 1, a key that is moving is listed and counted once', async () => {
+  const cluster = await open({ nodes: 5 })
+  const bucket = cluster.bucket('rows', { conflicts: 'last-write-wins', indexes, r: 1, w: 3 })
+  const moveAll = () => Promise.all(rows(20).map(([key]) => bucket.put(key, { at: Math.random() })))
+  await moveAll()
+  for (let round = 0; round < 100; round++) {
+    const moves = moveAll()
+    for (let read = 0; read < 5; read++) {
+      expect(await lengthOf(bucket.range({ index: 'by', values: false }))).toBe(20)
+      expect(await bucket.count({ index: 'by' })).toBe(20)
+    }
+    await moves
+  }
 })
 
 test.runIf(process.platform === 'linux')(
