@@ -260,7 +260,6 @@ function respondWithRange(pending: PendingRange, turn: GatewayTurn): void {
   const { envelope, responses, hintPages } = pending
   const fetched = [...responses.values()].filter((response) => typeof response !== 'string')
   const [first, ...others] = fetched as [EntriesFetched, ...EntriesFetched[]]
-  const { limit, isReverse } = envelope.message
   // Usually all nodes return the same entries.
   const isSame = others.every(
     ({ entries, isCut }) => isCut === first.isCut && Buffer.compare(entries, first.entries) === 0,
@@ -268,7 +267,7 @@ function respondWithRange(pending: PendingRange, turn: GatewayTurn): void {
   let { entries, isCut } = first
   if (!isSame || hintPages.length > 0) {
     const pages = [...fetched.map(pageOf), ...hintPages]
-    const united = mergeEntryPages(pages, limit, isReverse)
+    const united = mergeEntryPages(pages, envelope.message.limit, envelope.message)
     entries = listOf(united.entries)
     isCut = united.isCut
   }

@@ -1,5 +1,7 @@
 // Pages of index entries, and how the pages of several replicas are combined.
 
+import { keyAt } from './terms.js'
+
 export interface Page {
   readonly entries: string[]
   /** Whether the page was truncated, so that more entries within the bounds follow the last one. */
@@ -39,9 +41,13 @@ export function boundsThrough({ from, to }: Bounds, last: string, isReverse: boo
 
 /**
  * Merges pages with the same bounds. The result ends where the first of them is truncated, because nothing is
- * known beyond that point.
+ * known beyond that point. The limit counts keys, because replicas list a moving key at different places.
  */
-export function mergeEntryPages(pages: readonly Page[], countMax: number, isReverse: boolean): Page {
+export function mergeEntryPages(
+  pages: readonly Page[],
+  limit: number,
+  { fields, isReverse }: { readonly fields: readonly string[]; readonly isReverse: boolean },
+): Page {
   const isBefore = isReverse ? (a: string, b: string) => a > b : (a: string, b: string) => a < b
   let bound: string | undefined
   for (const { entries, isCut } of pages) {
@@ -51,5 +57,13 @@ export function mergeEntryPages(pages: readonly Page[], countMax: number, isReve
   const all = [...new Set(pages.flatMap(({ entries }) => entries))].sort()
   if (isReverse) all.reverse()
   const known = bound === undefined ? all : all.slice(0, all.indexOf(bound) + 1)
-  return { entries: known.slice(0, countMax), isCut: bound !== undefined || known.length > countMax }
+  const length = known.length > limit && fields.length > 0 ? lengthFor(known, limit, fields.length) : limit
+  return { entries: known.slice(0, length), isCut: bound !== undefined || known.length > length }
+}
+
+/** Counts the leading entries that together have at most `limit` keys. */
+function lengthFor(entries: readonly string[], limit: number, terms: number): number {
+  const keys = new Set<string>()
+  const excess = entries.findIndex((entry) => keys.add(entry.slice(keyAt(entry, terms))).size > limit)
+  return excess < 0 ? entries.length : excess
 }

@@ -19,7 +19,7 @@ export interface EntriesQuery {
   /** The inclusive lower bound and the exclusive upper bound. */
   readonly from: string
   readonly to: string
-  /** The maximum number of entries in the page, or 0 to request only their count. */
+  /** The maximum number of keys in the page, or 0 to request only their count. */
   readonly limit: number
   /** Whether to return the entries in descending order. */
   readonly isReverse: boolean

@@ -82,7 +82,7 @@ export class HintPages {
 
   /** Hints are in no sorted list, so this reads all hints for the owner. */
   fetchEntries(wanted: FetchHintEntries, respond: (message: EntriesFetched | EntriesFailed) => void): void {
-    const { owner, prefix, fields, from, to, limit, isReverse } = wanted
+    const { owner, prefix, fields, from, to, limit } = wanted
     const list = new IndexOrder(prefix, fields)
     const begunAt = this.ports.now()
     const step = (bounds: Bounds, found: Page): void =>
@@ -96,7 +96,7 @@ export class HintPages {
         const merged = mergeEntryPages(
           [found, { entries: more, isCut: false }],
           Math.min(limit, pageRows),
-          isReverse,
+          wanted,
         )
         if (page.last !== undefined) return step({ ...bounds, after: page.last }, merged)
         const { entries, isCut } = merged

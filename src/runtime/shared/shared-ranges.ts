@@ -175,7 +175,7 @@ export class SharedRanges {
     }
     const first = pages[0] as Page
     const isSame = pages.every((page) => page === first)
-    const { entries, isCut } = isSame ? first : mergeEntryPages(pages, asked.limit, isReverse)
+    const { entries, isCut } = isSame ? first : mergeEntryPages(pages, asked.limit, wanted)
     const isCertain =
       (isCount || wanted.isSkipped === true) &&
       !hasShadowed &&

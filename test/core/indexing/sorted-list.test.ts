@@ -8,6 +8,7 @@ import { ListReader } from '../../../dist/core/indexing/list-reader.js'
 import { createListMemory, listFlag } from '../../../dist/core/indexing/list-view.js'
 import { end, mergeEntryPages } from '../../../dist/core/indexing/pages.js'
 import { type Gap, SortedList } from '../../../dist/core/indexing/sorted-list.js'
+import { termsOf } from '../../../dist/core/indexing/terms.js'
 import { seeds } from '../../support/runs.js'
 
 const slots: Slots = { name: 'two', slots: 2, slotOf: (entry) => Number(entry) % 2 }
@@ -73,8 +74,21 @@ describe('a sorted list', () => {
       { entries: ['a', 'c'], isCut: true },
       { entries: ['a', 'b', 'd'], isCut: false },
     ]
-    expect(mergeEntryPages(pages, 9, false)).toEqual({ entries: ['a', 'b', 'c'], isCut: true })
-    expect(mergeEntryPages(pages, 2, false)).toEqual({ entries: ['a', 'b'], isCut: true })
-    expect(mergeEntryPages([pages[1] as never], 9, false)).toEqual({ entries: ['a', 'b', 'd'], isCut: false })
+    const byKey = { fields: [], isReverse: false }
+    expect(mergeEntryPages(pages, 9, byKey)).toEqual({ entries: ['a', 'b', 'c'], isCut: true })
+    expect(mergeEntryPages(pages, 2, byKey)).toEqual({ entries: ['a', 'b'], isCut: true })
+    expect(mergeEntryPages([pages[1] as never], 9, byKey)).toEqual({ entries: ['a', 'b', 'd'], isCut: false })
+  })
+
+  it('counts a key once toward the limit, wherever the replicas list it', () => {
+    const [a1, b2, a3, c4] = [...'abac'].map((key, at) => termsOf([at]) + key)
+    const pages = [
+      [a1, b2],
+      [b2, a3],
+    ].map((entries) => ({ entries, isCut: false }))
+    const byValue = { fields: ['v'], isReverse: false }
+    expect(mergeEntryPages(pages, 2, byValue)).toEqual({ entries: [a1, b2, a3], isCut: false })
+    pages.push({ entries: [c4], isCut: false })
+    expect(mergeEntryPages(pages, 2, byValue)).toEqual({ entries: [a1, b2, a3], isCut: true })
   })
 })

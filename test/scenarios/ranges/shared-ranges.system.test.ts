@@ -82,15 +82,16 @@ test('no entry is missing while entries move, a node is killed, and another one 
   await readDuring(cluster.admin.commit())
 })
 
-test('with r = 1, a key that is moving is listed and counted once', async () => {
+test.each([2, 1])('with r = %i, a key that is moving is listed and counted once', async (r) => {
   const cluster = await open({ nodes: 5 })
-  const bucket = cluster.bucket('rows', { conflicts: 'last-write-wins', indexes, r: 1, w: 3 })
+  const bucket = cluster.bucket('rows', { conflicts: 'last-write-wins', indexes, r, w: 4 - r })
   const moveAll = () => Promise.all(rows(20).map(([key]) => bucket.put(key, { at: Math.random() })))
   await moveAll()
   for (let round = 0; round < 100; round++) {
     const moves = moveAll()
     for (let read = 0; read < 5; read++) {
-      expect(await lengthOf(bucket.range({ index: 'by', values: false }))).toBe(20)
+      for (const values of [true, false])
+        expect((await bucket.range({ index: 'by', values, limit: 20 })).entries).toHaveLength(20)
       expect(await bucket.count({ index: 'by' })).toBe(20)
     }
     await moves
