@@ -22,3 +22,15 @@ test("a 'stale' invalidation does not bring back the values that an earlier proc
     await cluster.close()
   }
 })
+
+test('an invalidation that is followed by a close at once is stored', async () => {
+  const dir = temporary()
+  const options = { ttl: 600_000, keep: 'restart' } as const
+  const first = await openSmall({ dir })
+  await first.cache('pages', options).set('a', 'old', { tags: ['tag'] })
+  await first.close()
+  const second = await openSmall({ dir })
+  await Promise.all([second.cache('pages', options).invalidate('tag'), second.close()])
+  const third = await openSmall({ dir })
+  expect(await third.cache('pages', options).getOrSet('a', () => 'new')).toBe('new')
+})

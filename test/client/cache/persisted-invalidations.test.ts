@@ -24,14 +24,14 @@ test.each([
 })
 
 test.each([
-  ['readable', () => [], false],
-  ['unreadable', () => expect.unreachable(), true],
-])('if the rows are %s, a stale invalidation is stored accordingly', async (_, scanEntries, isGone) => {
+  ['readable', async () => ({}), false],
+  ['unreadable', () => Promise.reject(new RingspunError('unavailable', 'a node is down')), true],
+])('a stale invalidation does not wait for the listing if its own row is %s', async (_, get, isGone) => {
   const [table, next] = [1, 2].map(() => new Invalidations(createInvalidations()))
   const core = { current: { requests: { continueCall: (call) => call() } } }
-  const bucket = { scanEntries, properties: {}, put: (_key, row) => next.restore(7, row) }
+  const scanEntries = () => [new Promise(() => {})]
+  const bucket = { scanEntries, get, properties: {}, put: (_key, row) => next.restore(7, row) }
   const numbers = new PersistedInvalidations(core, bucket, table, () => {})
-  await numbers.untilRestored()
   table.raise([7], 'stale', 1)
   await numbers.keep([7])
   expect([next.isVoid(7, 0), next.isGone(7, 0)]).toEqual([true, isGone])

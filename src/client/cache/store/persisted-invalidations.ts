@@ -25,8 +25,7 @@ const prefix = invalidationRowPrefix
 export class PersistedInvalidations {
   readonly restored: Promise<void>
   isRestored = false
-  /** True if the stored numbers are unknown, so that a new row must cover whatever the old one had. */
-  private areLost = false
+  private hasAllRows = false
 
   /** Calls `invalidateAll` if the numbers cannot be read, so that the cache starts empty. */
   constructor(
@@ -38,12 +37,12 @@ export class PersistedInvalidations {
     this.restored = this.restoreAcrossRestarts().then(
       () => {
         this.isRestored = true
+        this.hasAllRows = true
       },
       (error: unknown) => {
         // A client that has closed reads no more entries, and must not empty the cache for the others.
         if (error instanceof RingspunError && error.code === 'closed') return
         invalidateAll()
-        this.areLost = true
         this.isRestored = true
       },
     )
@@ -83,16 +82,19 @@ export class PersistedInvalidations {
     await this.keep(slots.filter((_, at) => rows[at]?.expiresAt !== 0))
   }
 
-  /** Until this has resolved, the row of a 'stale' invalidation would erase that of an earlier 'gone'. */
-  async untilRestored(): Promise<void> {
-    await this.restored
-    if (!this.isRestored)
-      throw new RingspunError('closed', 'the cluster was closed while a cache was opening')
+  /** Returns false if the row cannot be read. */
+  private async restoreRow(slot: number, deadline: CallDeadline | undefined): Promise<boolean> {
+    const options = { pr: 1, [stepOf]: deadline }
+    const read = () => this.bucket.get(prefix + slotToText(slot), options)
+    const row = await this.core.current.requests.continueCall(read).catch(() => undefined)
+    if (row?.value !== undefined) this.invalidations.restore(slot, row.value)
+    return row !== undefined
   }
 
   /**
    * Persists the numbers of these slots. Another thread may raise a slot concurrently, so the write is
-   * repeated until it matches the table.
+   * repeated until it matches the table. A row must cover the one that it replaces, which may record a
+   * 'gone'. If that one cannot be read, all entries that the new row invalidates are therefore gone.
    */
   async keep(slots: readonly number[], deadline?: CallDeadline): Promise<void> {
     // The cache may since have been reopened with `keep: 'process'`.
@@ -100,8 +102,9 @@ export class PersistedInvalidations {
     const options = { dw: 1, [stepOf]: deadline }
     await Promise.all(
       slots.map(async (slot) => {
+        const isKnown = this.hasAllRows || (await this.restoreRow(slot, deadline))
         for (let kept: Buffer | undefined; ;) {
-          const row = this.invalidations.row(slot, this.areLost)
+          const row = this.invalidations.row(slot, !isKnown)
           if (kept?.equals(row) === true) return
           await this.core.current.requests.continueCall(() =>
             this.bucket.put(prefix + slotToText(slot), row, options),
