@@ -5,6 +5,7 @@
 // Invariant: the result depends only on the preference list and on the calling actor's view of the node
 // states.
 
+import { isInvalidationRow } from '../base/internal-key.js'
 import type { NodeId } from '../base/units.js'
 import type { Address } from '../core/protocol/address.js'
 import type { NodeView } from '../core/protocol/nodes.js'
@@ -94,10 +95,14 @@ export function primariesReached(known: KnownNodes, list: readonly NodeId[], n: 
 /**
  * Returns how many primaries must take part in a write before any fallback does. A pause is no failure: until
  * a primary fails, a majority quorum consists of primaries. It then overlaps the last write's quorum, and
- * can tell whether the key existed. Exact writes have stricter rules of their own.
+ * can tell whether the key existed. Exact writes have stricter rules of their own, and a cache does not ask
+ * whether a stored invalidation existed.
  */
-export function majorityNeeded(known: KnownNodes, list: readonly NodeId[], { n, w, exact }: Put): number {
-  return exact || 2 * w <= n || hasFailedPrimary(known, list, n) ? 0 : majorityOf(n).w
+export function majorityNeeded(known: KnownNodes, list: readonly NodeId[], put: Put): number {
+  const { n, w, exact, key } = put
+  return exact || 2 * w <= n || isInvalidationRow(key) || hasFailedPrimary(known, list, n)
+    ? 0
+    : majorityOf(n).w
 }
 
 /** Whether any of the n primaries is missing, or is neither healthy nor merely paused. */

@@ -56,6 +56,10 @@ export const outcomesBucket = '@loads'
 /** Within a cache's bucket, the keys of its stored invalidations start with this prefix. */
 export const invalidationRowPrefix = '\0\x01'
 
+export function isInvalidationRow(key: string): boolean {
+  return key.startsWith(cacheBucketPrefix) && key.startsWith(invalidationRowPrefix, key.indexOf('\0') + 1)
+}
+
 /** Whether an internal key or prefix belongs to a cache, or to the outcomes of its loads. */
 export function isOfCache(key: string): boolean {
   return key[0] === '@' && (key.startsWith(cacheBucketPrefix) || key.startsWith(outcomesBucket))

@@ -1,6 +1,6 @@
 // Recognizes the entries of kept caches among a node's objects, and tells their age and size on disk.
 
-import { cacheBucketPrefix, invalidationRowPrefix } from '../../base/internal-key.js'
+import { cacheBucketPrefix, isInvalidationRow } from '../../base/internal-key.js'
 import { attempt } from '../../base/system/attempt.js'
 import type { Key } from '../../base/units.js'
 import { latestTimestamp, modeOf } from '../../core/versions/encoded-object.js'
@@ -18,7 +18,7 @@ export function isCacheKey(key: string): boolean {
 
 /** True for the key of a cache's entry. The stored invalidations are not entries, and must stay on disk. */
 export function isCacheEntry(key: Key): boolean {
-  return isCacheKey(key) && !key.startsWith(invalidationRowPrefix, key.indexOf('\0') + 1)
+  return isCacheKey(key) && !isInvalidationRow(key)
 }
 
 /** A corrupt object counts as the oldest. */

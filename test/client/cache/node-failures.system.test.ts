@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import type { Cluster } from '../../../dist/index.js'
-import { until } from '../../runtime/threads/cluster-helpers.js'
+import { temporary, until } from '../../runtime/threads/cluster-helpers.js'
 import { openSmall } from '../helpers.js'
 import { openCallers } from './callers.js'
 
@@ -39,4 +39,18 @@ test('an invalidation writes nothing, however many entries it affects', async ()
   await cache.invalidate('tag')
   expect(await Promise.all(many.map((key) => cache.get(key)))).toEqual(many.map(() => undefined))
   expect(writes(cluster.status())).toBe(before)
+})
+
+test("a kept cache's invalidations go around a hung node, and hold after a restart", async () => {
+  const dir = temporary()
+  const options = { ttl: 600_000, keep: 'restart' } as const
+  const first = await openSmall({ dir })
+  const cache = first.cache<string>('kept', options)
+  await Promise.all(keys.map((key) => cache.set(key, 'old', { tags: [key] })))
+  await first.faults.stall(2, 4_000)
+  await cache.invalidate(keys, 'gone')
+  expect(first.status().nodes[1]?.state).toBe('slow')
+  await first.close()
+  const again = (await openSmall({ dir })).cache<string>('kept', options)
+  expect(await Promise.all(keys.map((key) => again.get(key)))).toEqual(keys.map(() => undefined))
 })
