@@ -248,7 +248,7 @@ export async function countAccepted(family: Family): Promise<number> {
 }
 
 /** Whether at least `expected` children have released the parent. Only a restore can lose an outcome. */
-async function hasOutcomes(family: Family, expected = 0): Promise<boolean> {
+async function hasReleases(family: Family, expected = 0): Promise<boolean> {
   let missing = expected
   for (const state of releasingStates) if (missing > 0) missing -= await countLinks(family, state)
   return missing <= 0
@@ -264,7 +264,7 @@ export async function releaseIfDone(family: Family): Promise<void> {
     // The failure of a child may be linked already, but not yet applied to the parent.
     const [failed] = await linksOf(family, 'failed', 0, 1)
     if (failed !== undefined) return applyLink(family, failed, undefined)
-    const isComplete = await hasOutcomes(family, parent.expected)
+    const isComplete = await hasReleases(family, parent.expected)
     if (!isComplete && tries < 4) continue
     await release(family, ({ turn, job }) => {
       if (turn !== parent.turn) return undefined
@@ -311,12 +311,12 @@ export async function isReleasedEarly(queue: JobQueue, parent: StoredJob): Promi
   if (parent.releasedAt === undefined) return false
   const family = familyOf(queue, parent)
   const oldest = await queue.lists.head<Link>(listOf(family, 'unprocessed'))
-  if (oldest === undefined) return !(await hasOutcomes(family, parent.expected))
+  if (oldest === undefined) return !(await hasReleases(family, parent.expected))
   if (oldest.turn <= parent.releasedAt) return true
   // Children that were added after the release do not hold the parent back, but their links may be stale.
   await verifyLinks(family)
   const unprocessed = await countLinks(family, 'unprocessed')
-  return !(await hasOutcomes(family, (parent.expected ?? 0) - unprocessed))
+  return !(await hasReleases(family, (parent.expected ?? 0) - unprocessed))
 }
 
 /** Checks that every child the parent waits for exists and is unfinished, and corrects the other links. */

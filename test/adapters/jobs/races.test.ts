@@ -157,6 +157,25 @@ test('a restored parent does not run if the failure of its child is linked, but 
   expect((await take())?.deferredFailure).toBe('child bull:q:first failed')
 })
 
+test.each([
+  ['fails', false, 'child bull:q:child failed'],
+  ['runs once that child has completed again', true, undefined],
+])('a retried parent whose child was retried and has failed %s', async (_, isRepaired, failure) => {
+  const { queue, flows, completeNext, take } = await startProcess(new MemoryStore())
+  const node = (jobId: string, opts = {}) => ({ name: jobId, queueName: 'q', opts: { jobId, ...opts } })
+  const failNext = async () => (await take())?.moveToFailed(new Error('failed'), 'token', false)
+  const retry = async (id: string, state?: 'completed') => (await queue.getJob(id))?.retry(state)
+  await flows.add({ ...node('parent'), children: [node('child', { failParentOnFailure: true })] })
+  await completeNext('one')
+  await failNext()
+  await retry('child', 'completed')
+  await failNext()
+  if (isRepaired) await retry('child').then(() => completeNext('again'))
+  await retry('parent')
+  const parent = await take()
+  expect([parent?.id, parent?.deferredFailure]).toEqual(['parent', failure])
+})
+
 type Process = Awaited<ReturnType<typeof startProcess>>
 type Fault = Parameters<Faults['happens']>[0]
 
