@@ -40,34 +40,40 @@ async function expectEqualReplicas(cluster: LocalCluster, keys: readonly string[
 describe.each(['in a directory', 'in memory only'])('%s', (where) => {
   const options = () => ({ nodes: 5, ...(where === 'in a directory' ? { dir: temporary() } : {}) })
 
-  test('every put with w = 1 succeeds while two of five nodes are blocked, and the hints are delivered', async () => {
-    const cluster = await openCluster(options())
-    const bucket = cluster.bucket<number>('kept', { conflicts: 'last-write-wins' })
-    const away = (cluster.admin.ring().preferences[0] ?? []).slice(0, 2)
-    expect(partitionsThatMiss(cluster, away)).toBeGreaterThan(0)
-    await stall(cluster, away, 15_000)
-    const keys = Array.from({ length: 1_000 }, (_, i) => `k${i}`)
-    await bucket.putMany(
-      keys.map((key, i) => [key, i] as const),
-      { w: 1, dw: 0, timeout: 20_000 },
-    )
-    // The nodes are still blocked, so no write waited for them. Poll, because on a busy machine a node may
-    // have been slow earlier, and only just be detected again.
-    await expect
-      .poll(() => away.map((node) => cluster.status().nodes[node - 1]?.state))
-      .toEqual(['slow', 'slow'])
-    await until('a hint is reported', () => hints(cluster) > 0)
-    // Nine in ten keys have one of the two blocked nodes among their primaries.
-    const strict = Array.from({ length: 20 }, (_, i) => {
-      return bucket.put(`strict ${i}`, i, { w: 3, pw: 3, timeout: 100 })
-    })
-    const outcomes = await Promise.allSettled(strict)
-    expect(outcomes.filter(({ status }) => status === 'rejected')).not.toEqual([])
-    await until('all are healthy', () => cluster.status().nodes.every(({ state }) => state === 'up'))
-    await until('no hint is left', () => hints(cluster) === 0)
-    expect(cluster.status().nodes.map(({ generation }) => generation)).toEqual([1, 1, 1, 1, 1])
-    await expectEqualReplicas(cluster, keys)
-  })
+  test.each([
+    [1, 2],
+    [3, 1],
+  ])(
+    'every put with w = %i succeeds beside %i blocked nodes, and its hints are delivered',
+    async (w, blocked) => {
+      const cluster = await openCluster(options())
+      const bucket = cluster.bucket<number>('kept', { conflicts: 'last-write-wins' })
+      const away = (cluster.admin.ring().preferences[0] ?? []).slice(0, blocked)
+      expect(partitionsThatMiss(cluster, away)).toBeGreaterThan(0)
+      await stall(cluster, away, 15_000)
+      const keys = Array.from({ length: 1_000 }, (_, i) => `k${i}`)
+      await bucket.putMany(
+        keys.map((key, i) => [key, i] as const),
+        { w, dw: 0, timeout: 20_000 },
+      )
+      // The nodes are still blocked, so no write waited for them. Poll, because on a busy machine a node may
+      // have been slow earlier, and only just be detected again.
+      await expect
+        .poll(() => away.map((node) => cluster.status().nodes[node - 1]?.state))
+        .toEqual(away.map(() => 'slow'))
+      await until('a hint is reported', () => hints(cluster) > 0)
+      // At least three in five keys have a blocked node among their primaries.
+      const strict = Array.from({ length: 20 }, (_, i) => {
+        return bucket.put(`strict ${i}`, i, { w: 3, pw: 3, timeout: 100 })
+      })
+      const outcomes = await Promise.allSettled(strict)
+      expect(outcomes.filter(({ status }) => status === 'rejected')).not.toEqual([])
+      await until('all are healthy', () => cluster.status().nodes.every(({ state }) => state === 'up'))
+      await until('no hint is left', () => hints(cluster) === 0)
+      expect(cluster.status().nodes.map(({ generation }) => generation)).toEqual([1, 1, 1, 1, 1])
+      await expectEqualReplicas(cluster, keys)
+    },
+  )
 
   test('all replicas get every acknowledged write although nodes keep dying during the puts', async () => {
     const cluster = await openCluster(options())
