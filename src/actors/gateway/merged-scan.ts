@@ -38,6 +38,8 @@ export function readAllReplicas(
   const replicas = preferenceList(ring, partition).slice(0, n)
   const sources = since === undefined ? hintSources(state, ring, replicas, r, turn) : []
   const query: HintQuery = {
+    // With one replica, a listing needs every node anyway.
+    awaitsUnhealthy: n === 1,
     messageFor: (owner) => ({ type: 'fetch-hint-page', owner, partition, prefix, after, begunAt }),
     proceed(responses, later) {
       if (state.ring !== ring) return readAllReplicas(state, state.ring as Ring, envelope, later)
