@@ -5,21 +5,21 @@ import { cacheBucketPrefix, invalidationRowPrefix } from '../../../dist/base/int
 import { preferenceList } from '../../../dist/core/ring/preference.js'
 import { hashOf, partitionOf } from '../../../dist/core/ring/ring.js'
 import { keyInBucket } from '../../../dist/lab/sim/client.js'
-import { answerOf, drainHints, get, mustPut, sendAway, startWorld, values } from '../../lab/sim/helpers.js'
+import { answerOf, get, mustPut, sendAway, startWorld, values } from '../../lab/sim/helpers.js'
 
 const bucket = `${cacheBucketPrefix}pages`
-const single = { bucket, n: 1, r: 1, w: 1, dw: 1, conflicts: 'last-write-wins' } as const
+const single = { bucket, n: 1, r: 1, conflicts: 'last-write-wins' } as const
 
 function startWithPausedKeeper(key: string) {
   const world = startWorld({ seed: 1, nodes: 3 })
   const partition = partitionOf(world.ring, hashOf(world.ring, keyInBucket(bucket, key)))
   const [owner, keeper] = preferenceList(world.ring, partition)
   sendAway(world, [owner])
-  mustPut(world, key, 'hinted', single)
+  mustPut(world, key, 'hinted', { ...single, w: 1, dw: 1 })
   world.pause(keeper, 3_000)
   world.spawn(owner)
   world.pass(1_000)
-  return { world, partition }
+  return { world, partition, keeper }
 }
 
 test('a listing waits for that node', () => {
@@ -29,12 +29,12 @@ test('a listing waits for that node', () => {
   expect(page).toMatchObject({ type: 'scan-answered', count: 1 })
 })
 
-test("a get of a cache's stored invalidation is refused until the hint has been delivered", () => {
+test("a get of a cache's stored invalidation waits for that node, and is refused while it is down", () => {
   const key = `${invalidationRowPrefix}7`
-  const { world } = startWithPausedKeeper(key)
+  expect(values(startWithPausedKeeper(key).world, key, single)).toEqual(['hinted'])
+  const { world, keeper } = startWithPausedKeeper(key)
+  sendAway(world, [keeper])
   expect(get(world, key, single)).toMatchObject({ type: 'get-failed', code: 'unavailable' })
-  drainHints(world)
-  expect(values(world, key, single)).toEqual(['hinted'])
 })
 
 test('other gets do not wait', () => {
