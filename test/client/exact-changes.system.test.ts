@@ -166,7 +166,7 @@ it('only exact: false or siblings end exactness, and a merge function alone is r
   await expectRefused(() => cluster.bucket('carts', { merge: (a) => a }), 'option-invalid')
   await expectRefused(() => cluster.bucket('carts', { dw: 0 }), 'option-invalid')
   const changed = await cluster.setBucket('carts', { exact: false, n: 1, durability: 'memory' })
-  expect(changed).toMatchObject({ conflicts: 'last-write-wins', n: 1, r: 1, w: 1, dw: 0 })
+  expect(changed).toMatchObject({ conflicts: 'last-write-wins', n: 1, r: 1, w: 1, dw: 1 })
   expect([changed.exact, (await cluster.bucket('carts').get('ann')).value]).toEqual([undefined, 'milk'])
 })
 

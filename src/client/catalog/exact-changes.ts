@@ -78,7 +78,7 @@ function asOrdinary({ diskless }: ClusterSettings, known: BucketProperties, aske
 /** Lowers the stored quorums that the change makes impossible. A bucket that was exact never chose them. */
 function withLoweredQuorums(stored: Given, asked: Given): Given {
   const n = asked.n ?? Infinity
-  const most = { r: n, w: n, dw: asked.durability === 'memory' ? 0 : (asked.w ?? n) }
+  const most = { r: n, w: n, dw: asked.w ?? n }
   const lowered = (['r', 'w', 'dw'] as const).filter(
     (name) => asked[name] === undefined && (stored[name] ?? 0) > most[name],
   )

@@ -92,7 +92,7 @@ test.each([
   [{ w: 1 }, { n: 3, r: 2, w: 1, dw: 1 }],
   [{ n: 1 }, { n: 1, r: 1, w: 1, dw: 1 }],
   [{ w: 3 }, { n: 3, r: 2, w: 3, dw: 2 }],
-  [{ durability: 'memory' }, { n: 3, r: 2, w: 2, dw: 0 }],
+  [{ durability: 'memory' }, { n: 3, r: 2, w: 2, dw: 2 }],
 ] as const)(
   'a bucket that was exact accepts %j, and keeps the quorums that still fit',
   (change, expected) => {
@@ -101,6 +101,12 @@ test.each([
     expect(buckets.set('b', change)).toMatchObject(expected)
   },
 )
+
+test('a bucket that was exact waits for the disk again when it returns from memory', () => {
+  const { buckets } = open({})
+  buckets.set('b', { exact: false, durability: 'memory' })
+  expect(buckets.set('b', { durability: 'disk' }).dw).toBe(2)
+})
 
 test('a bucket that was exact refuses a dw above the w of the same change', () => {
   const { buckets } = open({})
