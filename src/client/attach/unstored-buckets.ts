@@ -160,6 +160,11 @@ export class UnstoredBuckets implements UnstoredProperties {
     return true
   }
 
+  /** Whether the owning thread has yet to tell this one which kind of bucket its writes go to. */
+  awaitsCreation(name: string): boolean {
+    return this.ports.buckets.drafts.has(name) || this.unstored.get(name)?.isFirst === true
+  }
+
   holdsWrites(name: string): boolean {
     const bucket = this.unstored.size === 0 ? undefined : this.unstored.get(name)
     if (bucket === undefined || bucket.changes.every(({ properties }) => isPlainCache(name, properties)))

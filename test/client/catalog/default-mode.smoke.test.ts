@@ -79,6 +79,22 @@ test('if two programs create a bucket at once, both write to the same kind of bu
   }
 })
 
+test.each([0, 1])(
+  'early put %i succeeds if another program creates the bucket during its encoding',
+  async (at) => {
+    const [first, second] = await twoPrograms({ conflicts: 'siblings' }, {})
+    const bucket = first.bucket('orders')
+    const creating = second.bucket('orders').put('other', 1)
+    const slow = {
+      get field() {
+        return Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 500)
+      },
+    }
+    await Promise.all([creating, at === 1 && bucket.put('first', 1), bucket.put('key', slow)])
+    expect((await second.bucket('orders').get('key')).value).toEqual({ field: 'timed-out' })
+  },
+)
+
 test('another program can name the mode of a bucket with options, until one of them writes', async () => {
   const [first, second] = await twoPrograms({}, {})
   await first.setBucket('carts', { clockEntries: 12 })
