@@ -1,11 +1,11 @@
 // With n = 1, the only copy of a write can be a hint on a node that has since paused.
 
 import { expect, test } from 'vitest'
-import { cacheBucketPrefix, invalidationRowPrefix } from '../../../dist/base/internal-key.js'
-import { preferenceList } from '../../../dist/core/ring/preference.js'
-import { hashOf, partitionOf } from '../../../dist/core/ring/ring.js'
-import { keyInBucket } from '../../../dist/lab/sim/client.js'
-import { answerOf, get, mustPut, sendAway, startWorld, values } from '../../lab/sim/helpers.js'
+import { cacheBucketPrefix, invalidationRowPrefix } from '../../dist/base/internal-key.js'
+import { preferenceList } from '../../dist/core/ring/preference.js'
+import { hashOf, partitionOf } from '../../dist/core/ring/ring.js'
+import { keyInBucket } from '../../dist/lab/sim/client.js'
+import { answerOf, get, mustPut, put, sendAway, startWorld, values } from '../lab/sim/helpers.js'
 
 const bucket = `${cacheBucketPrefix}pages`
 const single = { bucket, n: 1, r: 1, conflicts: 'last-write-wins' } as const
@@ -42,4 +42,15 @@ test('other gets do not wait', () => {
   const start = world.now()
   expect(get(world, 'key', single).type).toBe('get-answered')
   expect(world.now() - start).toBeLessThan(100)
+})
+
+test.each([
+  ["a cache's invalidation goes around", `${invalidationRowPrefix}7`, 'put-answered'],
+  ['any other write waits for', 'key', 'put-failed'],
+])('%s its paused primary', (_, key, type) => {
+  const world = startWorld({ seed: 1, nodes: 3 })
+  const partition = partitionOf(world.ring, hashOf(world.ring, keyInBucket(bucket, key)))
+  world.pause(preferenceList(world.ring, partition)[0], 10_000)
+  world.pass(1_000)
+  expect(put(world, key, 'v', { ...single, w: 1, dw: 1, timeoutMs: 2_000 }).type).toBe(type)
 })
