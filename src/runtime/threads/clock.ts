@@ -22,11 +22,14 @@ const origin: Millis = runtime === 'node' ? 0 : systemNow() - elapsed()
 
 export const now: () => Millis = runtime === 'node' ? elapsed : () => origin + elapsed()
 
-/** The clock for `retry`, `sleep` and `timeLeft`. Its timers keep the process alive. */
+/**
+ * The clock for `retry`, `sleep` and `timeLeft`. Its timers keep the process alive. A delay until a deadline
+ * may already be negative, for which Node would print a warning.
+ */
 export const threadClock: Clock = {
   now,
   after(ms, run) {
-    const timer = setTimeout(run, ms)
+    const timer = setTimeout(run, Math.max(0, ms))
     return () => clearTimeout(timer)
   },
 }
@@ -35,7 +38,7 @@ export const threadClock: Clock = {
 export const backgroundClock = {
   now,
   after(ms: Millis, run: () => void): () => void {
-    const timer = setTimeout(run, ms).unref()
+    const timer = setTimeout(run, Math.max(0, ms)).unref()
     return () => clearTimeout(timer)
   },
 }
