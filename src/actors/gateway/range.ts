@@ -13,7 +13,7 @@ import type { ErrorCode } from '../../base/errors.js'
 import type { Key, Millis, NodeId, Partition, RequestId } from '../../base/units.js'
 import { addCounts, type EntryCounts } from '../../core/indexing/counts.js'
 import { mergeEntryPages, type Page } from '../../core/indexing/pages.js'
-import { keyAt } from '../../core/indexing/terms.js'
+import { keyOfEntry } from '../../core/indexing/terms.js'
 import { type Address, singleAddress } from '../../core/protocol/address.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import { listOf, textsIn } from '../../core/protocol/key-list.js'
@@ -313,7 +313,7 @@ export function areVouchedFor(
 ): boolean {
   const keys = new Set<Key>()
   return entries.every((entry) => {
-    const key = (prefix + entry.slice(keyAt(entry, fields.length))) as Key
+    const key = (prefix + keyOfEntry(entry, fields.length)) as Key
     if (keys.has(key)) return false
     keys.add(key)
     const partition = partitionOf(ring, hashOf(ring, key))

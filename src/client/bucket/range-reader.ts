@@ -16,7 +16,7 @@ import {
   type Page,
   type PageRequest,
 } from '../../core/indexing/pages.js'
-import { keyAt, siblingsEntry } from '../../core/indexing/terms.js'
+import { keyOfEntry, siblingsEntry } from '../../core/indexing/terms.js'
 import type { Range, RangeResponse } from '../../core/protocol/range.js'
 import type { StoredObject } from '../../core/versions/object.js'
 import { liveSiblings } from '../../core/versions/read.js'
@@ -201,7 +201,7 @@ function withoutValue<T, K extends keyof KeyTypes>(
   { fields, isText }: PageQuery,
   entry: string,
 ): Confirmed<T, K> {
-  const key = entry.slice(keyAt(entry, fields.length))
+  const key = keyOfEntry(entry, fields.length)
   return { key, entry, listed: listedEntry(publicKey<K>(key, isText), []) }
 }
 
@@ -215,7 +215,7 @@ async function confirm<T, K extends keyof KeyTypes>(
   waits: RequestOptions,
   snapshot: Snapshot | undefined,
 ): Promise<Confirmed<T, K>[]> {
-  const keys = proposed.map((entry) => entry.slice(keyAt(entry, fields.length)))
+  const keys = proposed.map((entry) => keyOfEntry(entry, fields.length))
   const found = new Array<Confirmed<T, K> | undefined>(keys.length)
   let hasMoved = false
   const visit: Visitor = (at, object) => {

@@ -1,6 +1,6 @@
 // Pages of index entries, and how the pages of several replicas are combined.
 
-import { keyAt } from './terms.js'
+import { keyOfEntry } from './terms.js'
 
 export interface Page {
   readonly entries: string[]
@@ -64,6 +64,6 @@ export function mergeEntryPages(
 /** Counts the leading entries that together have at most `limit` keys. */
 function lengthFor(entries: readonly string[], limit: number, terms: number): number {
   const keys = new Set<string>()
-  const excess = entries.findIndex((entry) => keys.add(entry.slice(keyAt(entry, terms))).size > limit)
+  const excess = entries.findIndex((entry) => keys.add(keyOfEntry(entry, terms)).size > limit)
   return excess < 0 ? entries.length : excess
 }

@@ -155,6 +155,11 @@ export function prefixTermOf(text: string | Uint8Array): string {
   return (termsOf([text]) as string).slice(0, -2)
 }
 
+/** The key of an entry with this number of terms, without the bucket's prefix. */
+export function keyOfEntry(entry: string, terms: number): string {
+  return entry.slice(keyAt(entry, terms))
+}
+
 /** The offset of the key in an entry with this number of terms. */
 export function keyAt(entry: string, terms: number): number {
   let at = 0

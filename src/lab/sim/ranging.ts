@@ -7,7 +7,7 @@ import { limits } from '../../base/limits.js'
 import { type Random, randomBelow } from '../../base/random.js'
 import type { Key, Millis } from '../../base/units.js'
 import { boundsAfter, end, type Page } from '../../core/indexing/pages.js'
-import { keyAt, termsOf } from '../../core/indexing/terms.js'
+import { keyOfEntry, termsOf } from '../../core/indexing/terms.js'
 import { textsIn } from '../../core/protocol/key-list.js'
 import type { Range } from '../../core/protocol/range.js'
 import { latestOf } from '../../core/versions/merge.js'
@@ -119,7 +119,7 @@ export class Ranging {
     query.pages++
     this.checkOrder(message, entries)
     for (const entry of entries) {
-      const key = keyOf((message.prefix + entry.slice(keyAt(entry, fields.length))) as Key)
+      const key = keyOf((message.prefix + keyOfEntry(entry, fields.length)) as Key)
       query.proposed.set(key, [...(query.proposed.get(key) ?? []), entry])
     }
     const last = entries.at(-1)

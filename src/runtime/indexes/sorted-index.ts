@@ -14,7 +14,7 @@ import type { Key, Millis } from '../../base/units.js'
 import type { ListMemory } from '../../core/indexing/list-memory.js'
 import type { Bounds } from '../../core/indexing/pages.js'
 import { entryBytes, SortedList } from '../../core/indexing/sorted-list.js'
-import { type Field, fieldOf, keyAt, keyEntry, nameOf, objectEntry } from '../../core/indexing/terms.js'
+import { type Field, fieldOf, keyEntry, keyOfEntry, nameOf, objectEntry } from '../../core/indexing/terms.js'
 import { type Located, modeAt } from '../../core/versions/encoded-object.js'
 import { endOf } from '../../core/versions/lifetime.js'
 import { entryDeletion, entryOfRow, entryWrite, type ListHeader, listRow } from '../../storage/list-rows.js'
@@ -48,7 +48,7 @@ export class IndexOrder {
   }
 
   keyOf(entry: string): Key {
-    return (this.prefix + entry.slice(keyAt(entry, this.fields.length))) as Key
+    return (this.prefix + keyOfEntry(entry, this.fields.length)) as Key
   }
 
   /** Returns undefined for an object that is not in the index. Expired objects stay in it until reaped. */
