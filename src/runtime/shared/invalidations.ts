@@ -5,11 +5,16 @@
 //
 // Invariant: the numbers in slots only increase. Names that share a slot are invalidated together, so too
 // much may be invalidated, but never too little.
+//
+// Invariant: the counter is at least the number of every entry on disk, whatever the wall clock does. It is a
+// time in microseconds, which starts above all stored timestamps, and no write has a timestamp below it.
 
 import { float64At } from '../../base/bytes.js'
 import { createSharedMemory, loadWord, takeOverMemory } from '../../base/system/shared-memory.js'
 import type { Millis } from '../../base/units.js'
 import { hashKey } from '../../core/ring/hash.js'
+import type { Timestamp } from '../../core/versions/object.js'
+import { clockTimestamp, timestampMillis } from '../../core/versions/timestamp.js'
 
 export type How = 'stale' | 'gone'
 
@@ -151,7 +156,17 @@ export class Invalidations {
     return Number(Atomics.load(this.integers, 0))
   }
 
-  /** Ensures that later numbers exceed this one. A new process starts above the cache entries on disk. */
+  /** The counter as a timestamp, which every write must exceed. */
+  get stamp(): Timestamp {
+    return clockTimestamp(this.last / 1_000)
+  }
+
+  /** Ensures that later numbers exceed those of all entries that were written up to this timestamp. */
+  startAfter(stamp: Timestamp): void {
+    this.startAbove((timestampMillis(stamp) + 1) * 1_000)
+  }
+
+  /** Ensures that later numbers exceed this one. */
   startAbove(number: number): void {
     for (;;) {
       const known = Atomics.load(this.integers, 0)
