@@ -4,7 +4,6 @@
 // Invariant: a segment is stored only after it has been applied. The host's copy of the segment therefore
 // records what has been applied, and the home delivers the rest again after a crash.
 
-import { RingspunError } from '../../base/errors.js'
 import type { Millis } from '../../base/units.js'
 import { addedSince, type Invalidation, parseSegment } from '../../client/bus/invalidation-log.js'
 import type { CacheCluster } from '../../client/cache/cache.js'
@@ -68,11 +67,6 @@ export class InvalidatingCopies extends ClusterCopies {
     const cache = this.caches.get(name) ?? this.evenIfClosing(() => openInternally(this.owner, name).context)
     this.caches.set(name, cache)
     if (cache.settings.home === 'none') return
-    const numbers = cache.numbers()
-    await numbers?.restored
-    // Persisting a slot before its stored numbers are restored would lose them.
-    if (numbers?.isRestored === false)
-      throw new RingspunError('closed', `the cache ${name} will be invalidated after the next open`)
     const slots = new Set<number>()
     const keys = new Set<string>()
     for (const each of added ?? [['gone', ...cache.scopeSlots] as const]) {
@@ -84,7 +78,10 @@ export class InvalidatingCopies extends ClusterCopies {
         for (const slot of raised) slots.add(slot)
       }
     }
-    await Promise.all([numbers?.keep([...slots]), ...Array.from(keys, (key) => this.remove(cache, key))])
+    await Promise.all([
+      cache.numbers()?.keep([...slots]),
+      ...Array.from(keys, (key) => this.remove(cache, key)),
+    ])
   }
 
   /** This host has usually not cached the key, which shared memory shows without a request. */
