@@ -45,11 +45,10 @@ export const transactionBugs = [
     near: 6,
     faults: slow(4_000, 'write-record'),
     file: 'transactions/exact-keys.js',
-    of: 'ExactKeys.create',
-    plant: (create) =>
-      function (key, bytes, deadline) {
-        if (!key.startsWith(recordKey(''))) return create.call(this, key, bytes, deadline)
-        return this.write(key, { encoding: 0, bytes, expires: 0 }, 'none', undefined, deadline)
+    of: 'ExactKeys.write',
+    plant: (write) =>
+      function (key, value, condition, ...rest) {
+        return write.call(this, key, value, key.startsWith(recordKey('')) ? 'none' : condition, ...rest)
       },
   },
   {
