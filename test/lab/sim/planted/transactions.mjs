@@ -128,7 +128,7 @@ export const transactionBugs = [
   },
   {
     name: 'a transaction that locks first does not check that it still holds its locks',
-    near: 113,
+    near: 134,
     faults: slow(4_000, 'lock'),
     file: attempt,
     of: 'Attempt.holdsAll',
@@ -187,7 +187,7 @@ export const transactionBugs = [
   },
   {
     name: 'a batch read accepts keys that changed between its passes',
-    near: 23,
+    near: 36,
     faults: slow(300, 'read'),
     file: 'transactions/batch-read.js',
     of: 'areUnchanged',
@@ -280,7 +280,7 @@ export const transactionBugs = [
   },
   {
     name: 'a reader continues before it knows the bridges that it has missed',
-    near: 15,
+    near: 18,
     faults: { holderChanges: 3, stall: 0.1 },
     file: 'transactions/activity.js',
     of: 'Activity.checkResumed',
@@ -289,7 +289,7 @@ export const transactionBugs = [
   },
   {
     name: 'a snapshot reads the current objects although a transaction has started',
-    near: 23,
+    near: 33,
     faults: slow(1_000, 'listing'),
     file: reader,
     of: 'Snapshot.step',
