@@ -4,9 +4,9 @@
 # The commit of the previous release.
 last_release=9a6ac0ff
 
-common='workflow short journeys chaos upgrade model system long simulated seeds compare'
+common='workflow short journeys chaos upgrade model system long simulated seeds'
 # test/support/rotation.ts also knows the number of slices.
-slices=(package platforms upgrades faults checkers cores)
+slices=(package platforms upgrades faults checkers cores comparison searches)
 # Each of these steps runs a different share of its checks in each slice.
 in_every_slice='life-cycle rotating-tests planted all-scenario-seeds all-unit-seeds lessons'
 declare -A only_in=(
@@ -16,13 +16,15 @@ declare -A only_in=(
   [faults]='more-chaos'
   [checkers]='linearizable model-plants fuzz'
   [cores]='eight-cores'
+  [comparison]='compare'
+  [searches]='more-seeds'
 )
 
 phase_of() {
   case $1 in
     workflow | short) echo first ;;
     # These do not depend on real time, so they run at low priority, whenever the others leave a core idle.
-    simulated | seeds | compare | planted | all-scenario-seeds) echo background ;;
+    simulated | seeds | more-seeds | compare | planted | all-scenario-seeds) echo background ;;
     # Eight nodes need both cores of a small machine.
     # A journey's commands have sessions of their own, so Linux would not give them priority over simulations.
     # A lesson's rebuild yields to requests, so it may not finish on a busy machine.
@@ -91,29 +93,19 @@ step_simulated() { simulations simulated; }
 # `simulate FIRST COUNT OPTION...`
 simulate() { npm run --silent sim -- --seeds "$1..$(($1 + $2 - 1))" --jobs "$(nproc)" "${@:3}"; }
 
-step_seeds() {
-  local first
-  first=$(fresh_seed)
-  check simulate "$first" 100
-  check simulate "$first" 25 --hosts 2
-  check simulate $((first + 25)) 25 --hosts 3
-  check simulate "$first" 50 --damage
-  check simulate "$first" 50 --transactions
-  check simulate "$first" 10 --short-runs
-  check simulate "$first" 60 --ring-changes
-  check simulate "$first" 150 --processes
+# `search FIRST` runs every kind of simulation, with seeds from FIRST to FIRST + 74.
+search() {
+  check simulate "$1" 50
+  check simulate "$1" 12 --hosts 2
+  check simulate $(($1 + 12)) 13 --hosts 3
+  check simulate "$1" 25 --damage
+  check simulate "$1" 25 --transactions
+  check simulate "$1" 5 --short-runs
+  check simulate "$1" 30 --ring-changes
+  check simulate "$1" 75 --processes
 }
 
-# Runs the same seeds on this build and on the last release, and fails if calls do clearly worse now. The seeds
-# are fixed, because they must also reach every named condition. The steps that run meanwhile may be building the
-# same release, so this one has its own copy.
-step_compare() {
-  local release=$work/last-release
-  env -u RINGSPUN_RELEASES_DIR node --input-type=module -e '
-    import { buildCommit } from "./scripts/upgrades/releases.mjs"
-    buildCommit(...process.argv.slice(1))' "$last_release" "$release" || return
-  simulate 1000001 100 --processes --against "$release" --require-conditions
-}
+step_seeds() { search "$(fresh_seed)"; }
 
 ## The steps of every slice
 
@@ -132,7 +124,7 @@ step_all_unit_seeds() { RINGSPUN_RUNS=1 suite short $(seeded_share test); }
 
 # Fails if an experiment cannot finish, which the command's exit code does not show. Verdicts are not judged.
 step_lessons() {
-  local shares=(quorums,fig-5 fig-8 fig-4 fig-6,section-6.3 section-6.5 table-2)
+  local shares=(quorums fig-8 fig-4 fig-6 section-6.5 table-2 fig-5 section-6.3)
   node dist/cli/main.js paper --quick --json --only "${shares[RINGSPUN_SLICE_INDEX]}" --out "$work/paper.html" \
     >"$work/paper.json" || return
   node -e 'for (const { id, finding, error } of require(process.argv[1]).lessons) {
@@ -180,3 +172,16 @@ step_eight_cores() {
   # The eight nodes start on fewer real cores, which multiplies the pause of a handover.
   check upgrades patch+cores layout+cores --timeout 30000
 }
+
+# Runs the same seeds on this build and on the last release, and fails if calls do clearly worse now. The seeds
+# are fixed, because they must also reach every named condition. The steps that run meanwhile may be building the
+# same release, so this one has its own copy.
+step_compare() {
+  local release=$work/last-release
+  env -u RINGSPUN_RELEASES_DIR node --input-type=module -e '
+    import { buildCommit } from "./scripts/upgrades/releases.mjs"
+    buildCommit(...process.argv.slice(1))' "$last_release" "$release" || return
+  simulate 1000001 100 --processes --against "$release" --require-conditions
+}
+
+step_more_seeds() { search $(($(fresh_seed) + 75)); }

@@ -7,7 +7,7 @@ const numberIn = (name: string) => (process.env[name] ? Number(process.env[name]
 export const rotation = numberIn('RINGSPUN_ROTATION')
 
 const sliceIndex = numberIn('RINGSPUN_SLICE_INDEX')
-const sliceCount = 6
+const sliceCount = 8
 
 /** Returns up to 1,000 seeds that no other rotation number yields. Use them only where any seed must pass. */
 export function freshSeeds(count: number): number[] {

@@ -17,6 +17,6 @@ it.each(['.ci/steps.sh', '.ci/rotating-tests', 'test/support/placement.ts'])(
 
 it('the rotating tests are spread over exactly the slices of CI', () => {
   const slices = /^slices=\((.+)\)$/m.exec(read('.ci/steps.sh'))?.[1]?.split(' ')
-  expect(slices).toHaveLength(6)
+  expect(slices).toHaveLength(8)
   expect(new Set(read('.ci/rotating-tests').match(/^[a-z]\S*/gm))).toEqual(new Set(slices))
 })

@@ -37,8 +37,8 @@ describe.runIf(process.platform === 'linux')('the simulation of processes', () =
     return undefined
   }
 
-  // With a period of two, every slice has a bug to detect.
-  for (const bug of processBugs.filter((_, position) => isInSlice(position, 2))) {
+  // With a period of four, every slice has a bug to detect.
+  for (const bug of processBugs.filter((_, position) => isInSlice(position, 4))) {
     it(`detects that ${bug.name}`, { retry: 0 }, async () => {
       vi.stubEnv('RINGSPUN_PLANTED', bug.name)
       const seed = await hunt(bug)
