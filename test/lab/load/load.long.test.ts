@@ -143,8 +143,10 @@ describe('a server on loopback', () => {
     const connection = await Connection.open(serving.port)
     await connection.say('SET', 'load:of:others', 'stays')
     const server = `redis://127.0.0.1:${serving.port}`
+    const events = ['100ms kill node 1 for 500ms', '200ms stall node 2 for 10ms']
     const reports = await runByTurns([
-      { ...short, target: server, events: ['100ms kill node 1 for 500ms', '200ms stall node 2 for 10ms'] },
+      // The kill can fail every put in flight. They must be a small share, even on a slow machine.
+      { ...short, target: server, events, inFlight: 4 },
       { ...short, target: 'empty:' },
       { ...short, target: server, workload: 'cart', inFlight: 4 },
     ])
