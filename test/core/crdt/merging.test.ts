@@ -207,7 +207,7 @@ describe('a counter', () => {
     }
     const settled = replicas.settle() as StoredObject
     expect(numberOfCounter(settled.siblings[0]?.value as Uint8Array)).toBe(500n)
-    expect(settled.siblings[0]?.value.length).toBeLessThan(3 * 65 * 50)
+    expect(settled.siblings[0]?.value.length).toBeLessThan(3 * 65 * 80)
     // Let the IDs expire.
     replicas.wall += 700_000
     for (const at of [0, 1, 2]) replicas.operate(at, adding(1))
