@@ -6,14 +6,7 @@
 
 import { isTemporary, RingspunError } from '../../base/errors.js'
 import { type Bounds, end } from '../../core/indexing/pages.js'
-import {
-  firstOrdered,
-  keyAt,
-  keyOfEntry,
-  type TermType,
-  termsOfType,
-  typeOfTerm,
-} from '../../core/indexing/terms.js'
+import { firstOrdered, keyAt, type TermType, termsOfType, typeOfTerm } from '../../core/indexing/terms.js'
 import type { ClusterCore } from '../cluster/core.js'
 import type { GivenTerm, Query } from './range-query.js'
 
@@ -40,7 +33,7 @@ export function checkBoundTypes(
     const entry = await firstEntry(bounds)
     if (known.size > knownTypesMax) known.clear()
     for (let field = 0; entry !== undefined && field < query.names.length; field++)
-      known.add(nameOf(field, keyOfEntry(entry, field)))
+      known.add(nameOf(field, entry.slice(keyAt(entry, field))))
     return entry
   }
   const check = async () => {

@@ -2,7 +2,7 @@
 
 import { expect } from 'vitest'
 import { pack } from '../../../dist/client/values/pack.js'
-import { keyAt } from '../../../dist/core/indexing/terms.js'
+import { keyOfEntry } from '../../../dist/core/indexing/terms.js'
 import { textsIn } from '../../../dist/core/protocol/key-list.js'
 import type { Range, TryRange } from '../../../dist/core/protocol/range.js'
 import { internalKey, keyIn, type SimWrite, simBucket } from '../../../dist/lab/sim/client.js'
@@ -38,7 +38,7 @@ export function ask(world: World, asked: Partial<Range> | Partial<TryRange> = {}
 export function keys(world: World, asked: Partial<Range> = {}, timeoutMs?: number): string[] | string {
   const answer = ask(world, asked, timeoutMs)
   if (answer.type !== 'range-answered') return (answer as { readonly code: string }).code
-  return textsIn(answer.entries).map((entry) => entry.slice(keyAt(entry, asked.fields?.length ?? 0)))
+  return textsIn(answer.entries).map((entry) => keyOfEntry(entry, asked.fields?.length ?? 0))
 }
 
 export const byPlace = { fields: [placeField] }

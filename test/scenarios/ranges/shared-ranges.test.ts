@@ -3,7 +3,7 @@
 import { describe, expect, it, vi } from 'vitest'
 import type { NodeId } from '../../../dist/base/units.js'
 import { ListReader } from '../../../dist/core/indexing/list-reader.js'
-import { keyAt } from '../../../dist/core/indexing/terms.js'
+import { keyOfEntry } from '../../../dist/core/indexing/terms.js'
 import type { Range, TryRange } from '../../../dist/core/protocol/range.js'
 import { simBucket } from '../../../dist/lab/sim/client.js'
 import type { World } from '../../../dist/lab/sim/world.js'
@@ -33,7 +33,7 @@ function read(world: World, asked: Asked = {}, w = 3) {
 function sharedKeys(world: World, asked: Asked = {}, w = 3) {
   const page = read(world, asked, w)
   if (typeof page !== 'object') return page
-  return page.entries.map((entry) => entry.slice(keyAt(entry, asked.fields?.length ?? 0)))
+  return page.entries.map((entry) => keyOfEntry(entry, asked.fields?.length ?? 0))
 }
 
 function listedWorld(seed: number, nodes = 3): World {

@@ -4,7 +4,7 @@
 import { bucketPrefix } from '../../../dist/base/internal-key.js'
 import type { Key, Millis } from '../../../dist/base/units.js'
 import { type Bounds, boundsAfter, end, type Page } from '../../../dist/core/indexing/pages.js'
-import { fieldOf, keyAt, siblingsEntry } from '../../../dist/core/indexing/terms.js'
+import { fieldOf, keyOfEntry, siblingsEntry } from '../../../dist/core/indexing/terms.js'
 import { textsIn } from '../../../dist/core/protocol/key-list.js'
 import { isLocked } from '../../../dist/core/versions/lock-version.js'
 import { placeField } from '../../../dist/lab/sim/oracle.js'
@@ -63,7 +63,7 @@ async function readPages(
   for (;;) {
     const { entries, isCut } = await (inSnapshot?.take(limit) ?? fetch(rest, limit))
     if (entries.length === 0) return rows
-    const keys = entries.map((entry) => (prefix + entry.slice(keyAt(entry, fields.length))) as Key)
+    const keys = entries.map((entry) => (prefix + keyOfEntry(entry, fields.length)) as Key)
     const objects = await (snapshot?.readKeys(keys, true) ?? Promise.all(keys.map(readCurrent)))
     for (const [at, key] of keys.entries()) {
       const object = objects[at]

@@ -24,7 +24,7 @@ export class Call {
     clock: ReplicatorClock,
     private readonly obstacle: () => string,
   ) {
-    this.cancelTimer = clock.after(Math.max(0, Math.ceil(deadline - clock.now())), () => this.expire())
+    this.cancelTimer = clock.after(Math.ceil(deadline - clock.now()), () => this.expire())
   }
 
   end(response: ExactResponse): void {
