@@ -35,6 +35,21 @@ test('a counter adds, continues from a put, enforces its bounds, and applies an 
   await expectRefused(() => bucket.counter('text').add(), 'number-invalid')
 })
 
+test.each([{ exact: true }, { conflicts: 'last-write-wins' }, { conflicts: 'siblings' }])(
+  'a repeated addition returns its own number, with %o',
+  async (options) => {
+    const bucket = cluster.bucket(`repeats-${Object.values(options)}`, options)
+    const [counter, map] = [bucket.counter('n'), bucket.map('m')]
+    for (const add of [(id) => counter.add(1, { id }), (id) => map.add('field', 1, { id })]) {
+      const ids = ['a', undefined, 'ÿa', 'b']
+      expect(await Promise.all(ids.map(add))).toEqual([1, 2, 3, 4])
+      expect(await Promise.all(ids.map(add))).toEqual([1, 5, 3, 4])
+      expect(await add('a')).toBe(1)
+    }
+    expect([await counter.get(), await map.all()]).toEqual([5, { field: 5 }])
+  },
+)
+
 test('concurrent reads of large maps and sets each return their own contents', async () => {
   const bucket = cluster.bucket('large')
   const names = Array.from({ length: 500 }, (_, at) => `name${at}`)
@@ -126,13 +141,18 @@ if (conflicts === 'last-write-wins')
     // A fallback's hint counts toward r, but not toward pr.
     for (const key of keys) await bucket.counter(key).add(1, { w: 3 })
     const strict = { r: 3, pr: 3 }
-    const expected = await outcomes((key) => bucket.get(key, strict))
+    const [expected, counters, maps, sets] = await Promise.all([
+      outcomes((key) => bucket.get(key, strict)),
+      outcomes((key) => bucket.counter(key).get(strict)),
+      outcomes((key) => bucket.map(key).all(strict)),
+      outcomes((key) => bucket.set(key).has('a', strict)),
+    ])
     expect(expected).toContain('unavailable')
     expect(await outcomes((key) => bucket.counter(key).get({ r: 3 }))).not.toContain('unavailable')
-    expect(await outcomes((key) => bucket.counter(key).get(strict))).toEqual(expected)
+    expect(counters).toEqual(expected)
     // The key holds a counter, so a read that gets its quorum fails with another code.
     const refused = (codes: string[]) => codes.map((code) => code === 'unavailable')
-    expect(refused(await outcomes((key) => bucket.map(key).all(strict)))).toEqual(refused(expected))
-    expect(refused(await outcomes((key) => bucket.set(key).has('a', strict)))).toEqual(refused(expected))
+    expect(refused(maps)).toEqual(refused(expected))
+    expect(refused(sets)).toEqual(refused(expected))
     own.faults.heal()
   })

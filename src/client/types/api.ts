@@ -71,8 +71,9 @@ export interface AddOptions extends ChangeOptions {
   /** Fails with `condition-failed` if the result would be above this bound. */
   readonly max?: number | undefined
   /**
-   * An idempotency key of 1 to 64 bytes. Increments with the same id count once, so you can retry after an
-   * indeterminate failure. Retry promptly: a key remembers the last 64 ids per node, for ten minutes.
+   * An idempotency key of 1 to 64 bytes. Increments with the same id count once, and a repeat returns the
+   * number of the first, so you can retry after an indeterminate failure. Retry promptly: a key remembers the
+   * last 64 ids per node, for ten minutes.
    */
   readonly id?: string | undefined
 }

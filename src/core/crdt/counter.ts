@@ -5,17 +5,24 @@
 // An addition with an idempotency ID gets its own item. If a client retries it through another node, both
 // items carry the same ID and are counted once. The node that holds the item later folds it into its sum,
 // after `onceMs` or once it has more than `onceMax` such items.
+//
+// A repeat returns the number that the addition returned, so a second `once` item stores that result. Its ID
+// has a prefix that UTF-8 cannot contain, and its base is no value's timestamp, so no release counts it. Both
+// items have the same event, and a merge keeps or drops them together. Release 0.9.0 drops the results when
+// it adds, and a repeat without a result returns the current value.
 
 import type { Millis } from '../../base/units.js'
 import { fits, integerOf } from './numbers.js'
 import type { Operation, Refusal } from './operation.js'
-import { compareItems, type Item, kinds, type Seen } from './typed-value.js'
+import { compareItems, type Item, kinds, type Seen, type Timestamp } from './typed-value.js'
 
 export const onceMs: Millis = 600_000
 export const onceMax = 64
 /** Timestamp units per millisecond (core/versions/timestamp.ts). */
 const perMilli = 2048
 const nothing = new Uint8Array(0)
+const resultPrefix = '\xff'
+const resultBase: Timestamp = Number.MAX_SAFE_INTEGER
 
 /** Returns the field's most recently written value, if any. All `items` must have the same name. */
 export function latestValue(items: readonly Item[]): Item | undefined {
@@ -55,6 +62,19 @@ function isAdded({ kind, base }: Item, value: Item | undefined): boolean {
   return (kind === kinds.sum || kind === kinds.once) && base === (value?.stamp ?? 0)
 }
 
+/** Returns the item that stores the result of an addition with an ID. */
+function resultOf({ kind, node, part }: Item, items: readonly Item[]): Item | undefined {
+  if (kind !== kinds.once) return undefined
+  const resultPart = resultPrefix + part
+  return items.find((item) => item.part === resultPart && item.node === node && item.base === resultBase)
+}
+
+/** Returns the items without those in `gone`, and without their results. */
+function without(items: readonly Item[], gone: readonly Item[]): Item[] {
+  const all = new Set([...gone, ...gone.map((item) => resultOf(item, items))])
+  return items.filter((item) => !all.has(item))
+}
+
 export interface Added {
   readonly items: readonly Item[]
   readonly number: bigint
@@ -62,7 +82,7 @@ export interface Added {
 
 export interface NotAdded {
   readonly refused: Refusal
-  /** The current, unchanged value. */
+  /** The current, unchanged value. For a repeat, the number that the addition returned. */
   readonly number: bigint
 }
 
@@ -77,13 +97,13 @@ export function add(
   const number = numberIn(items)
   if (number === undefined) return { refused: 'not-a-number', number: 0n }
   const value = latestValue(items)
-  const isKnown =
-    id !== '' && items.some((item) => item.kind === kinds.once && item.part === id && isAdded(item, value))
-  if (isKnown) return { refused: 'unchanged', number }
+  const known = id === '' ? undefined : latestAddition(items, id, value)
+  if (known !== undefined) return { refused: 'unchanged', number: resultOf(known, items)?.amount ?? number }
   const next = number + amount
   if (!fits(next)) return { refused: 'overflow', number }
   if (next < min || next > max) return { refused: 'out-of-bounds', number }
-  const kept = items.filter((item) => item === value || isAdded(item, value))
+  const replaced = items.filter((item) => item !== value && item.base !== resultBase && !isAdded(item, value))
+  const kept = replaced.length === 0 ? items : without(items, replaced)
   const base = value?.stamp ?? 0
   const fresh = { name, ...event, value: nothing, base }
   const own = kept.find(({ kind, node }) => kind === kinds.sum && node === event.node)
@@ -94,12 +114,23 @@ export function add(
     all.push({ ...fresh, kind: kinds.sum, part: '', amount: BigInt.asIntN(64, sum) })
     return { items: all.length === 1 ? all : all.sort(compareItems), number: next }
   }
-  if (id !== '') all.push({ ...fresh, kind: kinds.once, part: id, amount })
+  if (id !== '') {
+    all.push({ ...fresh, kind: kinds.once, part: id, amount })
+    all.push({ ...fresh, kind: kinds.once, part: resultPrefix + id, amount: next, base: resultBase })
+  }
   const folded = foldIdempotent(all, event, sum)
   if (own !== undefined || folded.sum !== 0n || id === '') {
     folded.items.push({ ...fresh, kind: kinds.sum, part: '', amount: BigInt.asIntN(64, folded.sum) })
   }
   return { items: folded.items.sort(compareItems), number: next }
+}
+
+/** If several nodes applied an addition, the latest is the one whose response ended the retries. */
+function latestAddition(items: readonly Item[], id: string, value: Item | undefined): Item | undefined {
+  const additions = items.filter(
+    (item) => item.kind === kinds.once && item.part === id && isAdded(item, value),
+  )
+  return additions.sort((a, b) => a.stamp - b.stamp).at(-1)
 }
 
 /**
@@ -112,9 +143,9 @@ function foldIdempotent(
   before: bigint,
 ): { items: Item[]; sum: bigint } {
   const own = items
-    .filter((item) => item.kind === kinds.once && item.node === node)
+    .filter((item) => item.kind === kinds.once && item.node === node && item.base !== resultBase)
     .sort((a, b) => a.stamp - b.stamp)
-  const gone = new Set<Item>()
+  const gone: Item[] = []
   let sum = before
   for (let at = 0; at < own.length; at++) {
     const item = own[at] as Item
@@ -123,7 +154,7 @@ function foldIdempotent(
       (each) => each.kind === kinds.once && each.part === item.part && each !== item,
     )
     if (others.length === 0) sum += item.amount
-    if (others.every((each) => each.node < node)) gone.add(item)
+    if (others.every((each) => each.node < node)) gone.push(item)
   }
-  return { items: items.filter((item) => !gone.has(item)), sum }
+  return { items: without(items, gone), sum }
 }

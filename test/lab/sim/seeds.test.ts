@@ -12,6 +12,8 @@ const pinned = [
   9_200_349,
   // The pages of a range and its count come from different replicas, after a write with w = 1.
   8_940_678,
+  // An addition with an id is retried after another addition.
+  9_250_042,
 ]
 
 it.each([9, 10, 11, ...pinned])(
