@@ -22,7 +22,7 @@ export const onceMax = 64
 const perMilli = 2048
 const nothing = new Uint8Array(0)
 const resultPrefix = '\xff'
-const resultBase: Timestamp = Number.MAX_SAFE_INTEGER
+export const resultBase: Timestamp = Number.MAX_SAFE_INTEGER
 
 /** Returns the field's most recently written value, if any. All `items` must have the same name. */
 export function latestValue(items: readonly Item[]): Item | undefined {
@@ -62,11 +62,15 @@ function isAdded({ kind, base }: Item, value: Item | undefined): boolean {
   return (kind === kinds.sum || kind === kinds.once) && base === (value?.stamp ?? 0)
 }
 
+function isResult({ base }: Item): boolean {
+  return base === resultBase
+}
+
 /** Returns the item that stores the result of an addition with an ID. */
 function resultOf({ kind, node, part }: Item, items: readonly Item[]): Item | undefined {
   if (kind !== kinds.once) return undefined
   const resultPart = resultPrefix + part
-  return items.find((item) => item.part === resultPart && item.node === node && item.base === resultBase)
+  return items.find((item) => item.part === resultPart && item.node === node && isResult(item))
 }
 
 /** Returns the items without those in `gone`, and without their results. */
@@ -102,7 +106,7 @@ export function add(
   const next = number + amount
   if (!fits(next)) return { refused: 'overflow', number }
   if (next < min || next > max) return { refused: 'out-of-bounds', number }
-  const replaced = items.filter((item) => item !== value && item.base !== resultBase && !isAdded(item, value))
+  const replaced = items.filter((item) => item !== value && !isResult(item) && !isAdded(item, value))
   const kept = replaced.length === 0 ? items : without(items, replaced)
   const base = value?.stamp ?? 0
   const fresh = { name, ...event, value: nothing, base }
@@ -143,7 +147,7 @@ function foldIdempotent(
   before: bigint,
 ): { items: Item[]; sum: bigint } {
   const own = items
-    .filter((item) => item.kind === kinds.once && item.node === node && item.base !== resultBase)
+    .filter((item) => item.kind === kinds.once && item.node === node && !isResult(item))
     .sort((a, b) => a.stamp - b.stamp)
   const gone: Item[] = []
   let sum = before

@@ -1,8 +1,8 @@
 // Reads parts of a CRDT value: a counter's number, a single field, or all names. A field is found without
 // decoding the others.
 
-import { copyBytes, Reader } from '../../base/bytes.js'
-import { numberIn } from './counter.js'
+import { copyBytes, float64At, Reader } from '../../base/bytes.js'
+import { numberIn, resultBase } from './counter.js'
 import { type Field, fieldIn } from './map.js'
 import { readNamed, skipBefore, skipItems } from './seek.js'
 import {
@@ -11,6 +11,7 @@ import {
   dataTypes,
   decodeTyped,
   type Item,
+  kinds,
   readHead,
   skipRest,
 } from './typed-value.js'
@@ -84,4 +85,20 @@ export function namesOf(bytes: Uint8Array): string[] {
     skipRest(reader)
   }
   return names
+}
+
+/** Returns the size of a map without the stored results of its additions. The size limit applies to this. */
+export function sizeWithoutResults(bytes: Uint8Array): number {
+  const reader = new Reader(bytes)
+  readHead(reader)
+  let size = bytes.length
+  for (let left = countItems(reader); left > 0; left--) {
+    const { at } = reader
+    reader.skip(reader.varint())
+    const kind = bytes[reader.at]
+    skipRest(reader)
+    // The base is an item's last field. Decoding the items of a full map would take several times longer.
+    if (kind === kinds.once && float64At(bytes, reader.at - 8) === resultBase) size -= reader.at - at
+  }
+  return size
 }

@@ -51,3 +51,13 @@ it('returns the current value if the addition was stored without a result, as by
   const items = itemsOf(replicas).filter(({ base }) => base === 0)
   expect(add(items, '', adding(1, 'a'), { node: 1, stamp: 1 })).toEqual({ refused: 'unchanged', number: 2n })
 })
+
+it('does not count results toward the size limit of a map', () => {
+  const replicas = new Replicas(1)
+  for (let at = 10; at < 60; at++)
+    replicas.operate(0, operation('add-to-field', parts('f'), { amount: 1n, id: `${at}` }))
+  // Without their results, the additions take 50 * 31 bytes.
+  const put = (name, text) => operation('put-fields', parts(name, text), { valueBytesMax: 1_700 })
+  expect(replicas.operate(0, put('small', '\x00text'))).toBeDefined()
+  expect(replicas.operate(0, put('large', '\x00'.repeat(200)))).toBeUndefined()
+})
