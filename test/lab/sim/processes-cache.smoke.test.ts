@@ -42,6 +42,8 @@ const pinned = [
   8_840_116,
   // A node that restarted while a new holder read the stored invalidations emptied a kept cache.
   8_841_798,
+  // A socket client's set that its own later markStale overtakes may be lost, as the guarantees allow.
+  9_171_087,
   // A socket client opens a kept cache with a tier during another process's first load.
   78_947_115,
 ]

@@ -143,6 +143,12 @@ function meetsFirstOpening(write: Call, clients: readonly Client[], { settings, 
   return write.startedAt < until && clients.some(({ usesSocket, openedAt }) => usesSocket && openedAt < until)
 }
 
+/** A socket client's `set` keeps its outdated number if the thread's later invalidation overtakes it. */
+function overtakesSet(call: Call, set: Call): boolean {
+  if (call.name !== 'markStale' || set.name !== 'set' || call.client !== set.client) return false
+  return set.client.usesSocket && set.start < call.start && call.start < set.end
+}
+
 /** Other threads do not wait for a paused one, so it removes the loaded value that its tier was storing. */
 function interruptsTierWrite({ kind, from, client }: Disturbance, load: Call, { tier }: CacheFacts): boolean {
   if (tier === undefined || kind !== 'pause-client' || client !== load.client) return false
@@ -213,6 +219,7 @@ function checkRetention(
     const rivals = [
       ...removals,
       ...expiries.filter(({ startedAt }) => read.endedAt > startedAt + spareMs - expirySlackMs),
+      ...expiries.filter((call) => overtakesSet(call, write)),
       // A `set` revokes a load before it has stored its own value. An invalidated load need not store one.
       ...(isSet ? [] : [...expiries, ...stored.filter(({ name }) => name === 'set')]),
     ]
