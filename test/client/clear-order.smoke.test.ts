@@ -5,6 +5,7 @@ import { expect, test, vi } from 'vitest'
 import type { Writes } from '../../dist/client/bucket/parts.js'
 import type { ClusterCore } from '../../dist/client/cluster/core.js'
 import { transactionsOf } from '../../dist/client/transactions/ports.js'
+import { plainView } from '../../dist/transactions/view.js'
 import { conflicts, overwrite } from '../support/conflict-modes.js'
 import { openShared } from './helpers.js'
 
@@ -92,28 +93,41 @@ test('a clear removes the writes that its thread has in flight, even if the coun
   expect([held.length, await jobs.has('job')]).toEqual([1, false])
 })
 
-test("a transaction's function never sees a half-cleared bucket", async () => {
-  const pair = cluster.bucket<number>('pair', { exact: true })
+/** Makes a clear overtake the reads of `act`, after which the nodes have dropped only the old key a. */
+async function besideClear(name, act) {
+  const pair = cluster.bucket<number>(name, { exact: true })
   await Promise.all([pair.put('a', 1), pair.put('b', 1)])
   const { core, writes } = pair as unknown as Internals
   const { keys, ports } = transactionsOf(core)
   const read = keys.read.bind(keys)
   const kept = writes.locate('b').key
   const version = await read(kept, ports.now() + 30_000)
-  let cleared: Promise<number> | undefined
-  // The clear overtakes the reads, and the nodes have dropped only one of the old keys so far.
+  let cleared: Promise<unknown> | undefined
   const spies = [
     vi.spyOn(ports, 'peek').mockReturnValue(undefined),
     vi.spyOn(keys, 'read').mockImplementation(async (key, deadline) => {
-      cleared ??= pair.clear()
+      cleared ??= pair.clear().then(() => pair.put('c', 2))
       await cleared
       if (!keys.isCleared(key)) return read(key, deadline)
       return key === kept ? version : undefined
     }),
   ]
+  return act(pair).finally(() => {
+    for (const spy of spies) spy.mockRestore()
+  })
+}
+
+test("a transaction's function never sees a half-cleared bucket", async () => {
   const seen: unknown[] = []
-  const both = ['a', 'b'].map((key) => [pair, key] as const)
-  await cluster.update(both, (values) => void seen.push(values))
-  for (const spy of spies) spy.mockRestore()
+  await besideClear('pair', (pair) => {
+    const both = ['a', 'b'].map((key) => [pair, key] as const)
+    return cluster.update(both, (values) => void seen.push(values))
+  })
   expect(seen).toEqual([[undefined, undefined]])
+})
+
+test('a getMany beside transactions reads the new generation if a clear overtakes it', async () => {
+  const view = { ...plainView, mayHaveLocks: true }
+  const results = await besideClear('locked', ({ reads }) => reads.getInView(['a', 'b', 'c'], view))
+  expect(results.map(({ value }) => value)).toEqual([undefined, undefined, 2])
 })

@@ -5,6 +5,7 @@ import { type ErrorCode, type ErrorDetails, errorTable } from '../../base/errors
 import { bucketOf } from '../../base/internal-key.js'
 import type { Millis, NodeId, RequestId } from '../../base/units.js'
 import type { ClientMessage, Envelope, Message } from '../../core/protocol/envelope.js'
+import type { Get } from '../../core/protocol/read.js'
 import { isOvertakenByClear, type Put, type PutFailed } from '../../core/protocol/write.js'
 import { blamingPause, failureOf, rejectedWithStack } from './failure.js'
 import type { Meter } from './meter.js'
@@ -34,8 +35,8 @@ export interface WriteReader<R> {
   readonly isWanted?: ((sentUntil: Millis) => boolean) | undefined
 }
 
-/** Returns the put in its bucket's current generation, or undefined if it stays in its own. */
-export type FollowClear = (put: Put) => Put | undefined
+/** Returns the request in its bucket's current generation, or undefined if it stays in its own. */
+export type FollowClear = (request: Put | Get) => Put | Get | undefined
 
 /** The requests that change nothing, and are therefore safe to resend. */
 const repeatable: ReadonlySet<string> = new Set([
@@ -73,6 +74,8 @@ export class OpenRequest {
   pausedBefore: Millis = 0
   /** The failure of an attempt that readers may have seen before a clear. It outranks a later refusal. */
   private doubt: PutFailed | undefined
+  /** A get is repeated once. Any further clear took effect during the call, so the key was absent then. */
+  private wasRepeated = false
 
   constructor(
     readonly resolve: (result: never) => void,
@@ -133,13 +136,20 @@ export class OpenRequest {
   /** Moves a write to its bucket's current generation, and returns whether that is a new one. */
   followClear(follow: FollowClear | undefined): boolean {
     const { message } = this.envelope
-    const moved = message.type === 'put' ? follow?.(message) : undefined
+    return message.type === 'put' && this.moveTo(follow?.(message))
+  }
+
+  private moveTo(moved: Put | Get | undefined): boolean {
     if (moved !== undefined) this.envelope = withMessage(this.envelope, moved)
     return moved !== undefined
   }
 
-  /** Whether a clear has overtaken the write, which is now ready to be sent again. */
+  /** Whether a clear has overtaken the request, which is now ready to be sent again. */
   retriesAfterClear(response: ClientMessage, follow: FollowClear | undefined): boolean {
+    if (response.type === 'get-answered' && this.read !== raw && !this.wasRepeated) {
+      this.wasRepeated = this.moveTo(follow?.(this.message as Get))
+      return this.wasRepeated
+    }
     if (response.type !== 'put-failed' || !isOvertakenByClear(response) || this.isAbandoned) return false
     if (response.code !== 'condition-failed') {
       this.doubt = response

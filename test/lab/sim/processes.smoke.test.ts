@@ -83,6 +83,8 @@ const pinned = [
   8_810_310,
   // Slow updates ahead of a write took longer than its own timeout.
   8_821_048,
+  // A socket client that had yet to learn of a clear read nothing, so its delete kept a later sibling.
+  9_170_378,
 ]
 
 describe.runIf(process.platform === 'linux')('the simulation of processes', () => {
