@@ -44,6 +44,8 @@ const pinned = [
   8_841_798,
   // A socket client's set that its own later markStale overtakes may be lost, as the guarantees allow.
   9_171_087,
+  // A delete shares the result of a later one, whose value has expired, as the guarantees allow.
+  9_181_851,
   // A socket client opens a kept cache with a tier during another process's first load.
   78_947_115,
 ]

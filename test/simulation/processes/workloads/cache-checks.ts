@@ -143,6 +143,14 @@ function meetsFirstOpening(write: Call, clients: readonly Client[], { settings, 
   return write.startedAt < until && clients.some(({ usesSocket, openedAt }) => usesSocket && openedAt < until)
 }
 
+/** A waiting `delete` may be combined with the one after the thread's next `set`, and shares its result. */
+function expiresDuring(set: Call, removal: Call, { ttls }: CacheFacts): boolean {
+  const expiresAt = set.startedAt + (ttls.get(set.writes ?? nothing) ?? Number.POSITIVE_INFINITY)
+  return (
+    set.client === removal.client && set.start > removal.start && removal.endedAt > expiresAt - expirySlackMs
+  )
+}
+
 /** A socket client's `set` keeps its outdated number if the thread's later invalidation overtakes it. */
 function overtakesSet(call: Call, set: Call): boolean {
   if (call.name !== 'markStale' || set.name !== 'set' || call.client !== set.client) return false
@@ -225,6 +233,7 @@ function checkRetention(
     ]
     if (rivals.some((call) => !isAfter(call) && !isBefore(call))) continue
     if (losses.some(({ from }) => from > write.startedAt && from < read.endedAt)) continue
+    if (isDelete && expiries.some((call) => expiresDuring(call, read, facts))) continue
     if (meetsFirstOpening(write, history.clients, facts)) continue
     if (!isSet && history.disturbances.some((each) => interruptsTierWrite(each, write, facts))) continue
     fail(
