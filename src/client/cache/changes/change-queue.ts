@@ -168,7 +168,7 @@ export function changeQueueOf({ current }: ClusterCore): ChangeQueue {
 
 /**
  * A change takes the place of a previous one of its kind. A `set` and a `delete` together take that of a
- * previous such pair, whose `delete` has the same result.
+ * previous such pair. Both deletes then report whether the later value existed.
  */
 function enqueue(line: ChangeLine, change: KeyChange): Promise<boolean | undefined> {
   const { steps, turn } = line
