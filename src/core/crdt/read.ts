@@ -87,18 +87,18 @@ export function namesOf(bytes: Uint8Array): string[] {
   return names
 }
 
-/** Returns the size of a map without the stored results of its additions. The size limit applies to this. */
-export function sizeWithoutResults(bytes: Uint8Array): number {
+/** Returns the size of the stored results of a map's additions, which do not count toward its limit. */
+export function resultBytes(bytes: Uint8Array): number {
   const reader = new Reader(bytes)
   readHead(reader)
-  let size = bytes.length
+  let size = 0
   for (let left = countItems(reader); left > 0; left--) {
     const { at } = reader
     reader.skip(reader.varint())
     const kind = bytes[reader.at]
     skipRest(reader)
     // The base is an item's last field. Decoding the items of a full map would take several times longer.
-    if (kind === kinds.once && float64At(bytes, reader.at - 8) === resultBase) size -= reader.at - at
+    if (kind === kinds.once && float64At(bytes, reader.at - 8) === resultBase) size += reader.at - at
   }
   return size
 }

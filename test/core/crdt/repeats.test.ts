@@ -60,4 +60,7 @@ it('does not count results toward the size limit of a map', () => {
   const put = (name, text) => operation('put-fields', parts(name, text), { valueBytesMax: 1_700 })
   expect(replicas.operate(0, put('small', '\x00text'))).toBeDefined()
   expect(replicas.operate(0, put('large', '\x00'.repeat(200)))).toBeUndefined()
+  // Nor does dropping them make room for a larger field.
+  expect(replicas.operate(0, put('f', '\x00'.repeat(2_000)))).toBeUndefined()
+  expect(replicas.operate(0, put('f', '\x00'.repeat(1_000)))).toBeDefined()
 })
