@@ -46,6 +46,8 @@ const pinned = [
   9_171_087,
   // A delete shares the result of a later one, whose value has expired, as the guarantees allow.
   9_181_851,
+  // Beside a hung node, a get returns the tier's value before the store has taken it.
+  9_182_070,
   // A socket client opens a kept cache with a tier during another process's first load.
   78_947_115,
 ]

@@ -4,6 +4,7 @@
 // Invariant: these checks run no event in any thread, so they do not change the schedule.
 
 import type { Millis } from '../../../dist/base/units.js'
+import { storeWaitMsMax } from '../../../dist/client/cache/loading/batch-stores.js'
 import type { Fail } from './check-calls.js'
 import type { Call, Client, Disturbance, History } from './history.js'
 import { type Reached, reachableObjects } from './system/heap.js'
@@ -68,9 +69,14 @@ export function watchLeftovers(client: Client, history: History, fail: Fail): vo
   })
 }
 
-/** A load does not wait for its write, and a `set` that has waited for a hung node only removes the value. */
+/**
+ * A load does not wait for its write, and a read from a tier waits only for `storeWaitMsMax`. A `set` that
+ * has waited for a hung node only removes the value.
+ */
 function mayLeaveWrite({ name, outcome, startedAt, endedAt }: Call): boolean {
-  return name === 'load' || (name === 'set' && outcome === 'ok' && endedAt - startedAt >= stuckMsMin)
+  if (name === 'load') return true
+  const waitedMs = outcome === 'ok' ? endedAt - startedAt : 0
+  return name === 'set' ? waitedMs >= stuckMsMin : name.startsWith('get') && waitedMs >= storeWaitMsMax
 }
 
 /** Returns the number of values in each place, the largest first. */
