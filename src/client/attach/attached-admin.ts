@@ -10,6 +10,7 @@ import type { AttachedAdmin, BackupReport, ByteStream, MakeExactOptions } from '
 import type { Comparison, HintReport } from '../api/reports.js'
 import { checkBucketName } from '../arguments/keys.js'
 import { checkInteger } from '../arguments/option-checks.js'
+import type { Given } from '../catalog/given-properties.js'
 import type { ClusterCore } from '../cluster/core.js'
 import type { BackupSource } from '../operator/backup-thread.js'
 import { checkConversion } from '../operator/bucket-changes.js'
@@ -27,8 +28,8 @@ export interface AdminPorts {
   readonly core: ClusterCore
   readonly attachment: () => Attachment
   readonly backupSource: () => BackupSource
-  /** Makes a bucket exact if it is new, so that it gets the defaults of this program. Never rejects. */
-  readonly createExact: (bucket: string) => Promise<unknown> | undefined
+  /** The defaults of the buckets that this program creates. */
+  readonly defaults: () => Given
 }
 
 export class ForwardingAdmin implements AttachedAdmin {
@@ -64,8 +65,8 @@ export class ForwardingAdmin implements AttachedAdmin {
 
   async makeExact(bucket: string, options: MakeExactOptions = {}): Promise<void> {
     const keepLatest = checkConversion(bucket, options)
-    await this.ports.createExact(bucket)
-    return this.forward({ method: 'makeExact', bucket, keepLatest }, longMsMax)
+    const defaults = this.ports.defaults()
+    return this.forward({ method: 'makeExact', bucket, keepLatest, defaults }, longMsMax)
   }
 
   async dropBucket(bucket: string): Promise<boolean> {

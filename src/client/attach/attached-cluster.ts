@@ -46,15 +46,8 @@ export class AttachedCluster extends ClusterBase implements AnyCluster {
       core: this.core,
       attachment: () => this.attachment,
       backupSource,
-      createExact: (name) => this.createExact(name),
+      defaults: () => this.defaults,
     })
-  }
-
-  private createExact(name: string): Promise<unknown> | undefined {
-    const { catalog } = this
-    if (!catalog.isUnwritten(name) || !catalog.drafts.appliesTo(name)) return undefined
-    // The owning thread converts a bucket that refuses this change.
-    return this.changeBucket(name, { exact: true }).catch(() => {})
   }
 
   protected atClose(end: () => void): () => void {

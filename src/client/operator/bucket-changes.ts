@@ -41,13 +41,18 @@ export class BucketChanges {
 
   constructor(private readonly ports: ChangePorts) {}
 
-  async makeExact(name: string, options: MakeExactOptions): Promise<void> {
+  /** `defaults` are those of the calling program, if it is not this one. They apply to a new bucket. */
+  async makeExact(name: string, options: MakeExactOptions, defaults?: Given): Promise<void> {
     const { buckets } = this.ports
     const keepLatest = checkConversion(name, options)
-    return this.exclusively(name, async () => {
-      if (!buckets.has(name)) await buckets.change(name, buckets.setSteps(name, { exact: true }))
+    // These steps are one change, so no first write of another thread comes between them.
+    const create = function* (): DiskSteps {
+      if (!buckets.has(name)) yield* buckets.setSteps(name, { exact: true }, false, defaults)
       // A draft could still take another mode without a conversion.
-      if (buckets.drafts.has(name)) await buckets.change(name, buckets.record(name))
+      if (buckets.drafts.has(name)) yield* buckets.record(name, defaults)
+    }
+    return this.exclusively(name, async () => {
+      await buckets.change(name, create())
       const before = buckets.get(name)
       if (before.exact) return
       const exact = exactVersionOf(buckets.settings, name, before)

@@ -85,6 +85,8 @@ const pinned = [
   8_821_048,
   // A socket client that had yet to learn of a clear read nothing, so its delete kept a later sibling.
   9_170_378,
+  // A process's `makeExact` met another's first write, and its own put was refused as invalid.
+  9_182_751,
 ]
 
 describe.runIf(process.platform === 'linux')('the simulation of processes', () => {
