@@ -47,6 +47,7 @@ export async function objects() {
   const { encodeContext } = await load('core/versions/context-codec')
   const { writeToken } = await load('client/bucket/context-token')
   const { dataTypes, encodeTyped, kinds } = await load('core/crdt/typed-value')
+  const { add } = await load('core/crdt/counter')
   const { hashKey, md5Position } = await load('core/ring/hash')
   const { encodeEntry, homeKeyOf } = await load('replication/entry')
   const beside = (more, entry = {}) => {
@@ -75,6 +76,8 @@ export async function objects() {
   const item = { name: 'name', part: 'part', node: 2, stamp: time, value: bytes, amount: -5n, base: time - 1 }
   for (const [name, kind] of Object.entries(kinds))
     samples[`CRDT item: ${name}`] = encodeTyped({ ...head, items: [{ ...item, kind }] })
+  const { items } = add([], 'name', { amount: 5n, id: 'id' }, { node: 2, stamp: time })
+  samples['CRDT items: addition with its result'] = encodeTyped({ ...head, items })
   return {
     ...inHex(samples),
     'hashes of a key': `${hashKey(secret, key)} ${md5Position(key)}`,
