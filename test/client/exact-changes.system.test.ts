@@ -240,6 +240,19 @@ it("makeExact creates a missing bucket with the caller's defaults, and for good"
   expect(properties).toMatchObject({ ...exact, ttl: 0 })
 })
 
+it.each(Object.entries(sharing))(
+  'makeExact through %s creates a bucket on disk, although the default is memory',
+  async (_, shared) => {
+    const defaults = { conflicts: 'last-write-wins', durability: 'memory' }
+    const cluster = await open({ dir: sharedDirectory(), shared, ...defaults })
+    cluster.bucket('opened')
+    for (const name of ['missing', 'opened', 'default']) {
+      await cluster.admin.makeExact(name)
+      expect(cluster.bucket(name).properties).toMatchObject({ ...exact, durability: 'disk', dw: 2 })
+    }
+  },
+)
+
 it('a process does not read with a lower n before the holder has stored it', async () => {
   const cluster = await open({ dir: sharedDirectory(), shared: { lingerMs: 0 } })
   const stock = cluster.bucket('stock', exact)

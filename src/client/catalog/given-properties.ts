@@ -27,6 +27,12 @@ export function withoutNone(given: Given, before: Given = {}): Given {
   return others
 }
 
+/** Returns a program's defaults without `durability: 'memory'`, which an exact bucket cannot have. */
+export function withoutMemoryOnly(defaults: Given): Given {
+  const { durability, dw: _dw, ...others } = defaults
+  return durability === 'memory' ? others : defaults
+}
+
 /** Returns true if any of the properties is new, or differs from its previous value. */
 export function differs(before: Given, properties: Given): boolean {
   return Object.entries(withoutNone(properties, before)).some(

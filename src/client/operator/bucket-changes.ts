@@ -20,7 +20,7 @@ import { checkBucketName, checkBucketOrDatabase, describe, splitKey } from '../a
 import { checkFlag, checkOptions } from '../arguments/option-checks.js'
 import type { Buckets } from '../catalog/buckets.js'
 import { copyBucket } from '../catalog/copy-bucket.js'
-import { exactVersionOf, type Given } from '../catalog/given-properties.js'
+import { exactVersionOf, type Given, withoutMemoryOnly } from '../catalog/given-properties.js'
 import { locksBucket } from '../catalog/internal-buckets.js'
 import type { ClusterCore } from '../cluster/core.js'
 
@@ -45,9 +45,10 @@ export class BucketChanges {
   async makeExact(name: string, options: MakeExactOptions, defaults?: Given): Promise<void> {
     const { buckets } = this.ports
     const keepLatest = checkConversion(name, options)
+    const durable = withoutMemoryOnly(defaults ?? buckets.settings.passed ?? {})
     // These steps are one change, so no first write of another thread comes between them.
     const create = function* (): DiskSteps {
-      if (!buckets.has(name)) yield* buckets.setSteps(name, { exact: true }, false, defaults)
+      if (!buckets.has(name)) yield* buckets.setSteps(name, { exact: true }, false, durable)
       // A draft could still take another mode without a conversion.
       if (buckets.drafts.has(name)) yield* buckets.record(name, defaults)
     }
