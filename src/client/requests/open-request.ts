@@ -68,6 +68,8 @@ export class OpenRequest {
   place: Place | undefined
   /** True if the request was one of the first few, which the window lets pass without a place. */
   isExempt = false
+  /** The start count of the gateway's node just after the request was sent there. */
+  startCount = 0
   /** The result of `RequestObserver.started`. */
   slot = 0
   /** The total of the thread's pauses when the envelope got its deadline. */

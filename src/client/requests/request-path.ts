@@ -14,6 +14,7 @@ export interface RequestPath {
   readonly deliver: (envelope: Envelope) => void
   /** Returns the thread whose gateway gets the next request. */
   readonly gateway: (message?: Message) => NodeId
+  readonly startCountOf?: (node: NodeId) => number
   /**
    * Called when a request to another thread's gateway has ended. `isInTime` says whether it was answered
    * before its deadline.

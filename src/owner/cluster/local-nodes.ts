@@ -157,7 +157,7 @@ export class LocalNodes {
       },
       exited: (node, generation, error) => {
         settings.log('warn', `node ${node} ended: ${error?.message ?? 'no reason given'}`)
-        client().core.current.requests.nodeLost(node)
+        client().core.current.requests.nodeLost(node, generation)
         if (this.machine.repairs?.isPostponed(node)) this.notify('supervisor', { type: 'node-full', node })
         const reason = error?.message ?? 'ended'
         this.notify('supervisor', { type: 'node-exited', node, generation, reason, failure: true })

@@ -28,10 +28,11 @@ function put(key) {
 
 function open() {
   const sent = []
-  const route = { gateway: thread }
+  const route = { gateway: thread, startCount: 1 }
   const path = {
     deliver: (envelope) => void sent.push(envelope),
     gateway: () => route.gateway,
+    startCountOf: () => route.startCount,
     ended: () => {},
     passLock: () => new Promise(() => {}),
   }
@@ -126,10 +127,21 @@ test("a waiting write survives the loss of its gateway's node, and goes to anoth
   fill()
   const written = write('moved')
   route.gateway = 2
-  requests.nodeLost(1)
+  requests.nodeLost(1, 1)
   await expect.poll(() => sent.map(({ to }) => to.node)).toEqual([2])
   await respond(sent)
   expect(await written).toBe('stored')
+})
+
+test('the exit of a node fails its own writes, but not those that its next incarnation will run', async () => {
+  const { requests, route, sent, write, respond } = open()
+  route.gateway = 1
+  const lost = write('lost')
+  route.startCount = 2
+  const kept = write('kept')
+  requests.nodeLost(1, 1)
+  await respond(sent)
+  expect([(await lost).code, await kept]).toEqual(['coordinator-lost', 'stored'])
 })
 
 test('writes that wait for a locked key leave the window', async () => {

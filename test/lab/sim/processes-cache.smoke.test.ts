@@ -48,6 +48,8 @@ const pinned = [
   9_181_851,
   // Beside a hung node, a get returns the tier's value before the store has taken it.
   9_182_070,
+  // A set failed as lost and was retried, but the restarting node still ran it, after the next set.
+  9_190_000,
   // A socket client opens a kept cache with a tier during another process's first load.
   78_947_115,
 ]
