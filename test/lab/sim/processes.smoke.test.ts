@@ -87,6 +87,8 @@ const pinned = [
   9_170_378,
   // A process's `makeExact` met another's first write, and its own put was refused as invalid.
   9_182_751,
+  // A thread with two busy tasks notices hung nodes later.
+  9_192_522,
 ]
 
 describe.runIf(process.platform === 'linux')('the simulation of processes', () => {
