@@ -50,6 +50,8 @@ const pinned = [
   9_182_070,
   // A set failed as lost and was retried, but the restarting node still ran it, after the next set.
   9_190_000,
+  // A call joined another process's load, whose value from the tier had expired while a node hung.
+  9_192_303,
   // A socket client opens a kept cache with a tier during another process's first load.
   78_947_115,
 ]

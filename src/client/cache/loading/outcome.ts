@@ -179,10 +179,14 @@ async function shareIfAwaited<T>(
   { entries, tables }: LoadContext<T>,
   text: string,
   lease: Lease,
-  { number, slots, encoded }: CacheEntry,
+  { number, slots, encoded, endsAt }: CacheEntry,
 ): Promise<void> {
   if (!(await tables.leases.isAwaited(lease))) return
-  const head = { kind: kinds.value, ...zeroTimes, createdAt: cacheWall(), ttl: outcomeMs, number, slots }
+  // A call takes only an outcome that is newer than itself. The value may have expired during its write.
+  const wall = cacheWall()
+  const createdAt = Math.min(wall, endsAt)
+  const times = { ...zeroTimes, createdAt, ttl: wall - createdAt + outcomeMs }
+  const head = { kind: kinds.value, ...times, number, slots }
   if (tables.mayStore(lease)) await entries.writeOutcome(text, CacheEntry.of(head, encoded))
 }
 
