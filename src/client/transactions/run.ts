@@ -96,6 +96,7 @@ const functionMsMax: Millis = 1_000
 class CloseDelay {
   private release: () => void
   private hasEnded = false
+  private timer: ReturnType<typeof setTimeout> | undefined
 
   constructor(private readonly core: ClusterCore) {
     this.release = core.current.requests.delayClose()
@@ -108,6 +109,7 @@ class CloseDelay {
       isLate = true
       this.release()
     }, functionMsMax)
+    this.timer = timer
     const result = await returned.finally(() => clearTimeout(timer))
     if (isLate && !this.hasEnded) {
       this.core.current.requests.check(undefined)
@@ -116,7 +118,9 @@ class CloseDelay {
     return result
   }
 
+  /** A transaction that has timed out ends before its function does. */
   end(): void {
+    clearTimeout(this.timer)
     this.hasEnded = true
     this.release()
   }

@@ -89,6 +89,8 @@ const pinned = [
   9_182_751,
   // A thread with two busy tasks notices hung nodes later.
   9_192_522,
+  // The timer of a transaction that had timed out kept a closed process alive.
+  9_193_347,
 ]
 
 describe.runIf(process.platform === 'linux')('the simulation of processes', () => {
