@@ -1,7 +1,7 @@
 // A request in flight. It turns its response or its failure into the result of the caller's promise.
 
 import { withMessage } from '../../actors/current-quorums.js'
-import { type ErrorCode, type ErrorDetails, errorTable } from '../../base/errors.js'
+import { type ErrorCode, type ErrorDetails, errorTable, type RingspunError } from '../../base/errors.js'
 import { bucketOf } from '../../base/internal-key.js'
 import type { Millis, NodeId, RequestId } from '../../base/units.js'
 import type { ClientMessage, Envelope, Message } from '../../core/protocol/envelope.js'
@@ -206,6 +206,19 @@ export class OpenRequest {
         blamingPause(failureOf(message, code, details, reason), this.deadline),
       ) as never,
     )
+  }
+
+  /** Fails a write that was sent, and so may have taken effect. */
+  failAsClosed(meter: Meter, closed: RingspunError): void {
+    if (closed.code === 'closed')
+      this.fail(meter, 'coordinator-lost', {}, 'the cluster was closed before the response arrived')
+    else this.fail(meter, 'storage-failed', closed.details, closed.message)
+  }
+
+  failAsAborted(meter: Meter, isInFlight: boolean): void {
+    if (isInFlight)
+      this.fail(meter, 'aborted-in-flight', {}, 'the signal was aborted after the request was sent')
+    else this.fail(meter, 'aborted')
   }
 
   rejectAsShed(): void {
