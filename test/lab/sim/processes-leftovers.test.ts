@@ -22,7 +22,8 @@ async function leftoversOf(act) {
   const thread = system.spawn('client', { instantiate: () => variables, switchTo() {}, save() {}, defines })
   const client = { thread, cluster: {} }
   const history = new History(() => {})
-  const call = (work, name = 'set') => history.record(client, { space: 'cache', name, key: 'k' }, work)
+  const call = (work, name = 'set', hasTier = false) =>
+    history.record(client, { space: 'cache', name, key: 'k', hasTier }, work)
   watchLeftovers(client, history, (check, text) => reports.push(`${check}: ${text}`))
   thread.post(1, () => call(() => {}).then(() => act({ ...client, variables, call })))
   thread.post(2 * idleMs, () => thread.exit())
@@ -81,6 +82,17 @@ describe.runIf(process.platform === 'linux')('after its calls have ended, a thre
       })
     expect(await after('load')).toEqual([])
     expect(await after('set')).toHaveLength(1)
+  })
+
+  it('may hold the values of slow gets only if they may have come from a tier', async () => {
+    const after = (hasTier) =>
+      leftoversOf(({ cluster, thread, call }) => {
+        cluster.queue = new Backlog(values(20))
+        const slow = () => new Promise((resolve) => thread.post(300, resolve))
+        for (let count = 0; count < 20; count++) void call(slow, 'get', hasTier)
+      })
+    expect(await after(true)).toEqual([])
+    expect(await after(false)).toHaveLength(1)
   })
 
   it('must have no referenced timer when it exits', async () => {

@@ -31,6 +31,8 @@ export interface Request {
   readonly timeoutMs?: Millis | undefined
   /** How much longer than the cluster's `timeout` the call may take. */
   readonly extraMs?: Millis | undefined
+  /** Whether the call's cache has a tier. */
+  readonly hasTier?: boolean | undefined
   /** The call's bound leaves out the time in which a tier is changing this key, or any key of the cache. */
   readonly excludesTier?: 'key' | 'cache' | undefined
   /** The codes with which the call may fail even without a fault. */
@@ -110,6 +112,7 @@ export class History {
       boundMs: request.boundMs,
       timeoutMs: request.timeoutMs,
       extraMs: request.extraMs,
+      hasTier: request.hasTier,
       excludesTier: request.excludesTier,
       mayFailWith: request.mayFailWith,
       client,

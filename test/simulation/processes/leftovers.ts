@@ -73,10 +73,11 @@ export function watchLeftovers(client: Client, history: History, fail: Fail): vo
  * A load does not wait for its write, and a read from a tier waits only for `storeWaitMsMax`. A `set` that
  * has waited for a hung node only removes the value.
  */
-function mayLeaveWrite({ name, outcome, startedAt, endedAt }: Call): boolean {
+function mayLeaveWrite({ name, hasTier, outcome, startedAt, endedAt }: Call): boolean {
   if (name === 'load') return true
   const waitedMs = outcome === 'ok' ? endedAt - startedAt : 0
-  return name === 'set' ? waitedMs >= stuckMsMin : name.startsWith('get') && waitedMs >= storeWaitMsMax
+  if (name === 'set') return waitedMs >= stuckMsMin
+  return hasTier === true && name.startsWith('get') && waitedMs >= storeWaitMsMax
 }
 
 /** Returns the number of values in each place, the largest first. */

@@ -63,8 +63,10 @@ export class Recorder {
     if (stored !== undefined) tier?.keys.set(stored, key)
     const opening = more.boundMs !== undefined &&
       this.mayBeOpening(client) && { boundMs: more.boundMs + openingMsMax }
-    return history.record(client, { space, name, key, ...more, ...opening }, (call) =>
-      act(this.namespaceOf(client, place.path), place.name, call),
+    return history.record(
+      client,
+      { space, name, key, hasTier: tier !== undefined, ...more, ...opening },
+      (call) => act(this.namespaceOf(client, place.path), place.name, call),
     )
   }
 
