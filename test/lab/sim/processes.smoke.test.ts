@@ -87,7 +87,7 @@ const pinned = [
   9_170_378,
   // A process's `makeExact` met another's first write, and its own put was refused as invalid.
   9_182_751,
-  // A thread with two busy tasks notices hung nodes later.
+  // A busy thread of the owner's process notices hung nodes in time.
   9_192_522,
   // The timer of a transaction that had timed out kept a closed process alive.
   9_193_347,

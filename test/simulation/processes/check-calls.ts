@@ -93,12 +93,9 @@ function givesUpEarly({ error, timeoutMs, startedAt, endedAt }: Call): boolean {
 
 /** If the nodes hang, calls fail in about five seconds, however busy their thread is. */
 function outlastsHang(call: Call, history: History, successes: readonly Call[]): boolean {
-  const tookMs = call.endedAt - call.startedAt
-  if ((call.boundMs ?? call.timeoutMs) !== undefined || tookMs < defaultTimeoutMs) return false
+  const limitMs = defaultTimeoutMs + (call.extraMs ?? 0) + busySlackMs
+  if ((call.boundMs ?? call.timeoutMs) !== undefined || call.endedAt - call.startedAt < limitMs) return false
   const faults = history.during(call.startedAt, call.endedAt)
-  // Within one process, a thread also gets the owner's tasks, which makes each of its turns longer.
-  const tasks = faults.filter(({ kind, client }) => kind === 'busy-client' && client === call.client).length
-  const limitMs = defaultTimeoutMs + (call.extraMs ?? 0) + Math.max(1, tasks) * busySlackMs
   if (faults.some(({ kind, client }) => kind === 'pause-client' && client === call.client)) return false
   if (faults.some(({ kind }) => /^(kill-node|kill-holder|hand-over|change-ring)$/.test(kind))) return false
   // Only the queue of the call's own key can move without a node.

@@ -202,6 +202,7 @@ export function planOf(seed: number, selection: Selection = {}): Plan {
     usesSocket: isShared && kind === 's',
     isPrevious: at === seed % 2,
   }))
+  const faults = faultsOf(seededRandom(seed, 3), clients.length, isCrowded)
   const setting = {
     seed,
     isWide,
@@ -214,9 +215,7 @@ export function planOf(seed: number, selection: Selection = {}): Plan {
     keys: pick(random, isCrowded ? [2, 3, 6] : [3, 12, 12, 24]),
     workloads: workloadsOf(random, isWide, load),
     habits: habitsOf(seededRandom(seed, 7), isWide),
-    faults: faultsOf(seededRandom(seed, 3), clients.length, isCrowded).map((fault) =>
-      isShared ? fault : withinProcess(fault, clients.length),
-    ),
+    faults: isShared ? faults : withinProcess(faults, clients.length),
   }
   const kept = <T extends { index: number }>(all: readonly T[], indexes: ReadonlySet<number> | undefined) =>
     all.filter(({ index }) => indexes?.has(index) ?? true)
@@ -254,14 +253,19 @@ function faultsOf(random: Random, clients: number, isCrowded: boolean): Fault[] 
 }
 
 /**
- * Adapts a fault to a cluster in one process. It has no holder that could pause or hand over by itself, and
- * only the attached threads come and go.
+ * Adapts faults to a cluster in one process. It has no holder that could pause or hand over by itself, and
+ * only the attached threads come and go. The first of them gets the owner's faults, but no second busy task.
  */
-function withinProcess(fault: Fault, clients: number): Fault {
-  if (fault.kind === 'pause-holder') return { ...fault, kind: 'pause-nodes' }
-  if (fault.kind === 'hand-over') return { ...fault, kind: 'kill-holder' }
-  const isOwner = fault.kind.endsWith('-client') && fault.target < 1 / clients
-  return isOwner ? { ...fault, target: fault.target + 1 / clients } : fault
+function withinProcess(faults: readonly Fault[], clients: number): Fault[] {
+  const isOf = (client: number, { kind, target }: Fault) =>
+    kind.endsWith('-client') && Math.floor(target * clients) === client
+  const isBusy = faults.some((fault) => fault.kind === 'busy-client' && isOf(1, fault))
+  return faults.flatMap((fault): Fault | Fault[] => {
+    if (fault.kind === 'pause-holder') return { ...fault, kind: 'pause-nodes' }
+    if (fault.kind === 'hand-over') return { ...fault, kind: 'kill-holder' }
+    if (!isOf(0, fault)) return fault
+    return fault.kind === 'busy-client' && isBusy ? [] : { ...fault, target: fault.target + 1 / clients }
+  })
 }
 
 type Setting = Omit<Plan, 'operations'>
