@@ -89,6 +89,8 @@ const pinned = [
   9_182_751,
   // A busy thread of the owner's process notices hung nodes in time.
   9_192_522,
+  // Beside a hung node, aborted puts stay in flight.
+  9_200_168,
   // The timer of a transaction that had timed out kept a closed process alive.
   9_193_347,
 ]

@@ -71,10 +71,10 @@ export function watchLeftovers(client: Client, history: History, fail: Fail): vo
 
 /**
  * A load does not wait for its write, and a read from a tier waits only for `storeWaitMsMax`. A `set` that
- * has waited for a hung node only removes the value.
+ * has waited for a hung node only removes the value. An aborted write stays in flight to keep its place.
  */
-function mayLeaveWrite({ name, hasTier, outcome, startedAt, endedAt }: Call): boolean {
-  if (name === 'load') return true
+function mayLeaveWrite({ name, hasTier, outcome, error, startedAt, endedAt }: Call): boolean {
+  if (name === 'load' || error?.code === 'aborted-in-flight') return true
   const waitedMs = outcome === 'ok' ? endedAt - startedAt : 0
   if (name === 'set') return waitedMs >= stuckMsMin
   return hasTier === true && name.startsWith('get') && waitedMs >= storeWaitMsMax
