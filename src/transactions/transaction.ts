@@ -22,6 +22,11 @@ export type Versions = readonly (StoredObject | undefined)[]
 export interface TransactionCall {
   /** Returns the distinct internal keys. It is called for each attempt, because a clear changes them. */
   keys(): readonly Key[]
+  /**
+   * Throws unless the buckets allow transactions. Until it is declared, a bucket can take another mode, and
+   * then the transaction's reads and locks would discard its siblings.
+   */
+  readonly checkBuckets?: (() => void) | undefined
   /** Returns the writes, or undefined to write nothing. */
   change(versions: Versions, keys: readonly Key[]): Writes | undefined | Promise<Writes | undefined>
   /** It may move while the call runs. Each attempt keeps the deadline with which it started. */
@@ -229,6 +234,7 @@ export class Transaction {
   }
 
   private readAll(keys: readonly Key[], read: (key: Key) => Promise<StoredObject | undefined>) {
+    this.call.checkBuckets?.()
     return Promise.all(
       keys.map((key) => {
         const found = this.transactions.ports.peek(key)
@@ -250,6 +256,7 @@ export class Transaction {
 
   /** Confirms the versions with linearizable reads, for a result that no lock confirms. */
   private async areCurrent(keys: readonly Key[], versions: Versions): Promise<boolean> {
+    this.call.checkBuckets?.()
     const current = await Promise.all(keys.map((key) => this.transactions.keys.read(key, this.call.deadline)))
     return this.areSame(keys, versions, current) && !this.isAnyCleared(keys)
   }
@@ -284,6 +291,7 @@ export class Transaction {
   private async begin(keys: readonly Key[]): Promise<Attempt> {
     const { transactions, call } = this
     await this.declare(keys)
+    call.checkBuckets?.()
     // On a slow machine, a fixed time could be too short for every attempt.
     const heldMs = holdMs + keys.length * holdMsPerKey + 2 * this.lostMs
     this.attempt = new Attempt(transactions.keys, transactions.resolver, heldMs, call.deadline)

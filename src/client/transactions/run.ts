@@ -64,6 +64,7 @@ export async function runTransaction(
 /** Connects a transaction to its deadline and to the thread's window for calls. */
 class RunningCall implements TransactionCall {
   readonly keys: TransactionCall['keys']
+  readonly checkBuckets: TransactionCall['checkBuckets']
   readonly id: TransactionCall['id']
   readonly note: TransactionCall['note']
 
@@ -73,6 +74,7 @@ class RunningCall implements TransactionCall {
     private readonly delay: CloseDelay,
   ) {
     this.keys = call.keys
+    this.checkBuckets = call.checkBuckets
     this.id = call.id
     this.note = call.note
   }

@@ -102,14 +102,7 @@ function membersOf(core: ClusterCore, keys: unknown): Member[] {
     const [bucket, key] = entry as [unknown, KeyInput]
     if (!(bucket instanceof ClusterBucket) || !bucket.belongsTo(core))
       throw invalid(`a transaction needs buckets from this cluster object, got ${describe(bucket)}`)
-    if (bucket.identity.checkWritable().exact !== true)
-      throw invalid(
-        `bucket ${bucket.name} is not exact: a transaction needs exact buckets, so convert it with cluster.admin.makeExact`,
-      )
-    if (bucket.properties.home === 'all')
-      throw invalid(
-        `bucket ${bucket.name} has a home, and transactions do not span hosts: keep the values under one key and use bucket.update, or use cluster.lock with home: 'all'`,
-      )
+    checkBucket(bucket)
     const text = keyText(key)
     const name = `${bucket.name}\0${text}`
     if (names.has(name)) throw invalid(`key ${describe(key)} of bucket ${bucket.name} is listed twice`)
@@ -119,6 +112,18 @@ function membersOf(core: ClusterCore, keys: unknown): Member[] {
   })
   checkLimit('bytes of keys', bytes, limits.transactionKeyBytesMax)
   return members
+}
+
+function checkBucket({ identity, name }: ClusterBucket<unknown>): void {
+  const { exact, home } = identity.checkWritable()
+  if (exact !== true)
+    throw invalid(
+      `bucket ${name} is not exact: a transaction needs exact buckets, so convert it with cluster.admin.makeExact`,
+    )
+  if (home === 'all')
+    throw invalid(
+      `bucket ${name} has a home, and transactions do not span hosts: keep the values under one key and use bucket.update, or use cluster.lock with home: 'all'`,
+    )
 }
 
 function invalid(reason: string): RingspunError {
@@ -158,6 +163,9 @@ class Update {
     const { begunAt } = this.deadline
     const call: ClientTransaction = {
       keys: () => members.map(({ bucket, text }) => (bucket.prefix + text) as Key),
+      checkBuckets: () => {
+        for (const { bucket } of members) checkBucket(bucket)
+      },
       change: (versions, keys) => this.invoke(versions, keys),
       deadline: this.deadline,
       id,

@@ -109,3 +109,27 @@ test('a transaction can be the first use of a bucket, whatever mode the holder n
   await app.update(keys, () => [1, 2])
   expect((await app.bucket('accounts').get('bob')).value).toBe(2)
 })
+
+test.each([
+  ['writes', [1, 2]],
+  ['only reads', undefined],
+])('a transaction that %s is refused if its bucket gets siblings meanwhile', async (_, changes) => {
+  const [alone, [first, second]] = [await open(), await twoPrograms({}, {})]
+  await alone.bucket('written').put('other', 1)
+  for (const [name, app, other] of [
+    ['new', alone, alone],
+    ['written', alone, alone],
+    ['mapped', first, second],
+    ['socket', second, first],
+  ]) {
+    const bucket = app.bucket(name)
+    const keys = ['key', 'second'].map((key) => [bucket, key])
+    const transaction = app.update(keys, async () => {
+      await other.setBucket(name, { conflicts: 'siblings' })
+      for (const value of ['a', 'b']) await other.bucket(name).put('key', value)
+      return changes
+    })
+    await expect(transaction).rejects.toMatchObject({ code: 'option-invalid', outcome: 'refused' })
+    expect((await bucket.getMany(['key', 'second'])).map(({ values }) => values)).toEqual([['a', 'b'], []])
+  }
+})
