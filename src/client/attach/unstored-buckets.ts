@@ -7,17 +7,15 @@
 import { withQuorums } from '../../actors/current-quorums.js'
 import { RingspunError } from '../../base/errors.js'
 import { bucketOf } from '../../base/internal-key.js'
-import { isPreviousHolder } from '../../base/previous-release.js'
 import { attempt } from '../../base/system/attempt.js'
 import type { RequestId } from '../../base/units.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { Get } from '../../core/protocol/read.js'
 import { isExact, type Put } from '../../core/protocol/write.js'
-import { isCacheBucket } from '../arguments/keys.js'
 import type { Buckets } from '../catalog/buckets.js'
 import { conformed } from '../catalog/conform.js'
-import { definedOf, type Given } from '../catalog/given-properties.js'
-import { isManaged, isPlainCache } from '../catalog/internal-buckets.js'
+import type { Given } from '../catalog/given-properties.js'
+import { isPlainCache } from '../catalog/internal-buckets.js'
 import { keepQuorums, type StoredQuorums } from '../catalog/stored-quorums.js'
 import { refusedPut } from '../catalog/write-gate.js'
 import { bucketOfRequest } from '../home/catching-up.js'
@@ -34,8 +32,6 @@ interface PropertyChange {
   readonly properties: Given
   /** The bucket defaults of the calling program, which apply if the bucket is new. */
   readonly defaults: Given
-  /** The exact bucket that the previous release's holder is asked to create. It refuses if one exists. */
-  proposal?: Given | undefined
   /** Set if the change only records the bucket, ahead of its first write. */
   readonly isWritten?: true
   /** The caller of `setBucket`. A change without one belongs to a `Bucket` object, and outlives a failure. */
@@ -143,8 +139,8 @@ export class UnstoredBuckets implements UnstoredProperties {
     const name = bucketOf(message.key)
     const bucket = this.unstored.get(name)
     if (bucket === undefined || !this.holdsWrites(name)) return false
-    // A read waits only to keep its place behind a write, or for the holder to accept a proposal.
-    if (message.type === 'get' && bucket.waiting.length === 0 && !bucket.changes[0]?.proposal) return false
+    // A read waits only to keep its place behind a write.
+    if (message.type === 'get' && bucket.waiting.length === 0) return false
     bucket.waiting.push(envelope.request)
     this.storeNext(name, bucket)
     return true
@@ -193,7 +189,6 @@ export class UnstoredBuckets implements UnstoredProperties {
         attempt(() => next.use(name, {}, defaults))
     for (const [name, { changes }] of this.unstored) {
       for (const change of changes) {
-        change.proposal = undefined
         next.reapply(name, change)
         next.enqueue(name, change)
       }
@@ -208,22 +203,13 @@ export class UnstoredBuckets implements UnstoredProperties {
     this.unstored.clear()
   }
 
-  private apply(name: string, change: PropertyChange): void {
+  private apply(name: string, { properties, defaults, isWritten }: PropertyChange): void {
     const { buckets } = this.ports
-    const { properties, defaults, isWritten } = change
+    if (isWritten) return buckets.queue.runNow(buckets.record(name, defaults))
     const isNew = buckets.isUnwritten(name) && buckets.drafts.appliesTo(name, properties)
     const before = isNew ? undefined : buckets.inspect(name)
-    if (buckets.givenOf(name) === undefined) change.proposal = this.proposalFor(name, change)
-    if (isWritten && !change.proposal) return buckets.queue.runNow(buckets.record(name, defaults))
-    const after = buckets.set(name, change.proposal ?? properties, false, defaults)
+    const after = buckets.set(name, properties, false, defaults)
     if (before !== undefined) keepQuorums(this.storedQuorums, name, before, after)
-  }
-
-  private proposalFor(name: string, { properties: asked, defaults }: PropertyChange): Given | undefined {
-    const { buckets } = this.ports
-    if (!isPreviousHolder(buckets.settings) || isCacheBucket(name) || isManaged(name, asked)) return undefined
-    const first = buckets.drafts.propertiesOf(name, { asked: definedOf(asked), defaults })
-    return first.exact && !asked.exact ? first : undefined
   }
 
   private enqueue(name: string, change: PropertyChange): void {
@@ -235,7 +221,7 @@ export class UnstoredBuckets implements UnstoredProperties {
       failure: undefined,
     }
     this.unstored.set(name, bucket)
-    bucket.isFirst ||= change.isWritten === true || change.proposal !== undefined
+    bucket.isFirst ||= change.isWritten === true
     bucket.changes.push(change)
     this.storeNext(name, bucket)
   }
@@ -267,12 +253,6 @@ export class UnstoredBuckets implements UnstoredProperties {
   private failed(name: string, bucket: Unstored, failure: NotStored): void {
     const { code, reason, details } = failure
     const [first] = bucket.changes as [PropertyChange]
-    if (first.proposal !== undefined && failure.stored !== undefined) {
-      first.proposal = undefined
-      this.revert(name, bucket, failure, bucket.changes)
-      // The bucket may not have been recorded yet.
-      return this.record(name)
-    }
     for (const envelope of this.takeWaiting(bucket)) this.refuse(envelope, failure)
     if (first.caller !== undefined) {
       first.caller.reject(new RingspunError(code, reason, details))

@@ -16,13 +16,11 @@ function open(settings = settingsOf()) {
   const sent: string[] = []
   const replies: Envelope[] = []
   const requests = new Map<number, Envelope>()
-  const messages: object[] = []
-  const send = ({ message }: Envelope) => void (messages.push(message) && sent.push(message.type))
+  const send = ({ message }: Envelope) => void sent.push(message.type)
   const unstored = new UnstoredBuckets({
     buckets,
     hasDirectory: true,
-    store: (_name, { properties, proposal }, done) =>
-      void asked.push({ properties: proposal ?? properties, done }),
+    store: (_name, { properties }, done) => void asked.push({ properties, done }),
     envelopeOf: (id) => requests.get(id),
     send,
     reply: (response) => void replies.push(response),
@@ -34,7 +32,7 @@ function open(settings = settingsOf()) {
     if (!unstored.intercept(request)) send(request)
   }
   const respond = (failure?: NotStored) => asked.shift()?.done(failure)
-  return { buckets, unstored, asked, sent, messages, replies, requests, submit, respond }
+  return { buckets, unstored, asked, sent, replies, requests, submit, respond }
 }
 
 test('a write that has failed while it waited is not sent', () => {
@@ -103,14 +101,10 @@ test('after a handover, writes wait until the next holder has stored the propert
   expect(next.sent).toEqual(['put'])
 })
 
-test('a holder of 0.9.0 is asked for an exact bucket, and requests adapt if it has one with siblings', () => {
-  const { unstored, buckets, asked, messages, submit, respond } = open({ ...settingsOf(), passed: undefined })
+test('under a holder of 0.9.0, a bucket without options has siblings, because it may exist already', () => {
+  const { unstored, buckets, asked } = open({ ...settingsOf(), passed: undefined })
   unstored.use('b', {}, {})
-  expect(asked).toMatchObject([{ properties: { exact: true } }])
-  for (const type of ['get', 'put'] as const) submit(type)
-  respond({ code: 'option-invalid', reason: 'used before', details: {}, stored: {} })
-  expect(messages).toEqual([])
-  while (asked.length > 0) respond()
-  expect(buckets.get('b').conflicts).toBe('siblings')
-  expect(messages).toMatchObject([{ conflicts: 'siblings' }, { conflicts: 'siblings', exact: false, dw: 1 }])
+  unstored.use('named', { exact: true }, {})
+  expect([buckets.get('b').conflicts, buckets.get('named').exact]).toEqual(['siblings', true])
+  expect(asked.map(({ properties }) => properties)).toEqual([{}, { exact: true }])
 })
