@@ -139,8 +139,8 @@ export class UnstoredBuckets implements UnstoredProperties {
     const name = bucketOf(message.key)
     const bucket = this.unstored.get(name)
     if (bucket === undefined || !this.holdsWrites(name)) return false
-    // A read waits only to keep its place behind a write.
-    if (message.type === 'get' && bucket.waiting.length === 0) return false
+    // A read waits only to keep its place behind a write, or to learn the mode of a new bucket.
+    if (message.type === 'get' && bucket.waiting.length === 0 && !bucket.isFirst) return false
     bucket.waiting.push(envelope.request)
     this.storeNext(name, bucket)
     return true

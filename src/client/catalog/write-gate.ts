@@ -1,7 +1,7 @@
 // Checks each write against the state of its bucket, just before the write leaves its thread.
 //
 // Invariants: a persistent bucket is recorded before its first write. No write reaches a bucket that is
-// frozen or dropped, and none that was created before a conversion bypasses the decider afterwards.
+// frozen or dropped, and none that was created for an exact bucket reaches another kind, or the reverse.
 
 import type { ErrorCode, RingspunError } from '../../base/errors.js'
 import { bucketOf } from '../../base/internal-key.js'
@@ -47,7 +47,8 @@ function refusalOf({ buckets, record }: GatePorts, { key, change, exact }: Put):
   // A merge creates no version, and the conversion itself consists of merges.
   if (change !== 'merge') {
     if (buckets.frozen.has(name)) return ['unavailable', 'the bucket is being converted or dropped']
-    if (!exact && buckets.inspect(name).exact) return ['unavailable', 'the bucket has just become exact']
+    if (exact !== (buckets.inspect(name).exact === true))
+      return ['unavailable', `the bucket has just ${exact ? 'stopped being' : 'become'} exact`]
   }
   try {
     if (buckets.needsRecord(name)) record(name)

@@ -38,6 +38,14 @@ export interface WriteReader<R> {
 /** Returns the request in its bucket's current generation, or undefined if it stays in its own. */
 export type FollowClear = (request: Put | Get) => Put | Get | undefined
 
+/** A get of a draft starts as a *probe*: an ordinary read that keeps all siblings, whatever the mode is. */
+export interface DraftReads {
+  /** Returns undefined unless the bucket is a draft. */
+  probeFor(request: Envelope<Get>): Envelope | undefined
+  /** Returns the get in the mode of the bucket, which a probe has found to be written. */
+  afterProbe(probe: Envelope<Get>): Envelope
+}
+
 /** The requests that change nothing, and are therefore safe to resend. */
 const repeatable: ReadonlySet<string> = new Set([
   'get',
@@ -78,6 +86,7 @@ export class OpenRequest {
   private doubt: PutFailed | undefined
   /** A get is repeated once. Any further clear took effect during the call, so the key was absent then. */
   private wasRepeated = false
+  private isProbe = false
 
   constructor(
     readonly resolve: (result: never) => void,
@@ -144,6 +153,21 @@ export class OpenRequest {
   private moveTo(moved: Put | Get | undefined): boolean {
     if (moved !== undefined) this.envelope = withMessage(this.envelope, moved)
     return moved !== undefined
+  }
+
+  probeIfDraft(drafts: DraftReads | undefined): void {
+    const probe = this.message.type === 'get' ? drafts?.probeFor(this.envelope as Envelope<Get>) : undefined
+    if (probe === undefined) return
+    this.envelope = probe
+    this.isProbe = true
+  }
+
+  /** Whether a probe has found something, so that the request is now ready to be sent again. */
+  retriesAfterProbe(response: ClientMessage, drafts: DraftReads | undefined): boolean {
+    if (!this.isProbe || response.type !== 'get-answered' || response.object === undefined) return false
+    this.isProbe = false
+    this.envelope = (drafts as DraftReads).afterProbe(this.envelope as Envelope<Get>)
+    return true
   }
 
   /** Whether a clear has overtaken the request, which is now ready to be sent again. */

@@ -6,7 +6,7 @@ import type { Get } from '../../core/protocol/read.js'
 import type { Put } from '../../core/protocol/write.js'
 import type { Ring } from '../../core/ring/ring.js'
 import type { ReadinessGate } from './deferred-requests.js'
-import type { FollowClear } from './open-request.js'
+import type { DraftReads, FollowClear } from './open-request.js'
 
 /** The way from this thread to the gateways. */
 export interface RequestPath {
@@ -23,6 +23,7 @@ export interface RequestPath {
   /** Resolves to the response to a request that met a locked key, or to undefined if it can be sent again. */
   readonly passLock: (message: Get | Put, deadline: Millis) => Promise<ClientMessage | undefined>
   readonly followClear?: FollowClear
+  readonly drafts?: DraftReads
   /** Returns the ring, once this thread knows it. */
   readonly ring?: () => Ring | undefined
   /** Undefined if the cluster has no home. */

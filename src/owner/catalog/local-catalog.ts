@@ -111,10 +111,11 @@ export class LocalCatalog implements GatePorts {
     if (this.held.size === 0) return false
     const { message } = envelope
     if (message.type !== 'put' && message.type !== 'get') return false
-    const requests = this.held.get(bucketOf(message.key))?.requests
-    // A read waits only to keep its place behind a write.
-    if (requests === undefined || (message.type === 'get' && requests.length === 0)) return false
-    requests.push(envelope)
+    const held = this.held.get(bucketOf(message.key))
+    // A read waits only to keep its place behind a write, or to learn the mode of a new bucket.
+    if (held === undefined || (message.type === 'get' && held.requests.length === 0 && !held.isFirst))
+      return false
+    held.requests.push(envelope)
     return true
   }
 

@@ -108,3 +108,13 @@ test('under a holder of 0.9.0, a bucket without options has siblings, because it
   expect([buckets.get('b').conflicts, buckets.get('named').exact]).toEqual(['siblings', true])
   expect(asked.map(({ properties }) => properties)).toEqual([{}, { exact: true }])
 })
+
+test('a read waits for the mode of a bucket that is being stored', () => {
+  const { unstored, sent, submit, respond } = open()
+  unstored.use('b', {}, {})
+  unstored.endDraft('b')
+  submit('get')
+  expect(sent).toEqual([])
+  respond()
+  expect(sent).toEqual(['get'])
+})

@@ -1,5 +1,6 @@
 // A bucket without options is exact, from its first write on and for every program that shares it.
 
+import { execFileSync } from 'node:child_process'
 import { expect, onTestFinished, test } from 'vitest'
 import { Cluster } from '../../../dist/index.js'
 import { sharedDirectory } from '../../processes/members.js'
@@ -132,4 +133,26 @@ test.each([
     await expect(transaction).rejects.toMatchObject({ code: 'option-invalid', outcome: 'refused' })
     expect((await bucket.getMany(['key', 'second'])).map(({ values }) => values)).toEqual([['a', 'b'], []])
   }
+})
+
+test('calls that are under way while another program creates their bucket keep its siblings', async () => {
+  const dir = sharedDirectory()
+  const app = await open({ dir, shared: { lingerMs: 0, memory: 'socket' } })
+  const calls = {
+    got: (bucket) => bucket.get('key').then(({ values }) => values),
+    read: (bucket) => app.update([[bucket, 'key']], () => undefined),
+    added: (bucket) => bucket.counter('key').add(1),
+  }
+  const results = Object.entries(calls).map(([name, call]) =>
+    call(app.bucket(name)).catch(({ code }) => code),
+  )
+  const program = `
+    import { Cluster } from '${new URL('../../../dist/index.js', import.meta.url)}'
+    const cluster = await Cluster.open({ dir: process.argv[1], shared: true, timeout: 60_000, log() {} })
+    for (const name of process.argv.slice(2))
+      for (const value of [1, 2]) await cluster.bucket(name, { conflicts: 'siblings' }).put('key', value)
+    await cluster.close()`
+  execFileSync(process.execPath, ['--input-type=module', '-e', program, dir, ...Object.keys(calls)])
+  expect(await Promise.all(results)).toEqual([[1, 2], 'option-invalid', 'unavailable'])
+  for (const name of Object.keys(calls)) expect((await app.bucket(name).get('key')).values).toEqual([1, 2])
 })
