@@ -83,6 +83,12 @@ export function attemptsOf(
   return [...world.dispatcher.gateway.pending].flatMap(([, each]) => (each.type === 'attempt' ? [each] : []))
 }
 
+/** Makes a node's gateway see the node as it does just after a restart, before the supervisor reports it. */
+export function forgetOwnStart(world: World, node: NodeId): void {
+  const { gateway } = hostOf(world, node)
+  gateway.nodes = gateway.nodes.with(node, undefined)
+}
+
 /** The ring as a node knows it. */
 export function ringAt(world: World, node: NodeId): Ring | undefined {
   return hostOf(world, node).cluster.ring

@@ -3,7 +3,8 @@
 
 import { describe, expect, it } from 'vitest'
 import { World } from '../../../dist/lab/sim/world.js'
-import { answerOf, mustPut, values } from '../../lab/sim/helpers.js'
+import { answerOf, get, mustPut, startWorld, values } from '../../lab/sim/helpers.js'
+import { forgetOwnStart } from '../../lab/sim/internals.js'
 
 describe('a gateway without a ring', () => {
   it('refuses every request as unavailable, and serves requests once it has the ring', () => {
@@ -33,4 +34,14 @@ describe('a gateway without a ring', () => {
       type: 'audit-failed',
     })
   })
+})
+
+it('a gateway does not wait for its own node, if it has not asked it because it is not up yet', () => {
+  const world = startWorld({ seed: 1, nodes: 3 })
+  mustPut(world, 'k', 'v', { w: 3 })
+  forgetOwnStart(world, 3)
+  const startedAt = world.now()
+  expect(get(world, 'k', { via: 3, r: 3 })).toMatchObject({ code: 'unavailable' })
+  expect(world.now() - startedAt).toBeLessThan(100)
+  expect(values(world, 'k', { via: 3 })).toEqual(['v'])
 })
