@@ -52,22 +52,24 @@ const fromSource = (test: object) => ({
 const singleThreaded = process.env.RINGSPUN_FROM === 'dist' ? fromBuild : fromSource
 
 /**
- * The clock of ringspun/testing is process-wide, so each file that moves it gets a process of its own. The
- * files that import conflict-modes.ts run again in each mode other than the default.
+ * The clock's memory is process-wide, so a file gets a process of its own if it moves the clock, or offers
+ * that memory to other processes. The files that import conflict-modes.ts run again in each mode other than
+ * the default.
  */
 function onRealThreads(name: string, ...more: string[]) {
   const importing = (module: string) =>
     testFiles.filter(
       (file) => file.endsWith(`.${name}.test.ts`) && readFileSync(file, 'utf8').includes(module),
     )
-  const [movesClock, inAllModes] = [importing('/testing.js'), importing('/conflict-modes.js')]
+  const ownsClock = [...importing('/testing.js'), ...importing('/serve-directory.js')]
+  const inAllModes = importing('/conflict-modes.js')
   const projects = (name: string, include: string[], withClock: string[], env = {}) => [
     fromBuild({ name, include, exclude: withClock, env, retry, isolate: false }),
     fromBuild({ name: `${name}-clock`, include: withClock, env, retry }),
   ]
-  const both = inAllModes.filter((file) => movesClock.includes(file))
+  const both = inAllModes.filter((file) => ownsClock.includes(file))
   return [
-    ...projects(name, [named(name), ...more], movesClock),
+    ...projects(name, [named(name), ...more], ownsClock),
     ...conflictModes
       .slice(1)
       .flatMap((mode) => projects(`${name}-${mode}`, inAllModes, both, { RINGSPUN_CONFLICTS: mode })),
