@@ -161,6 +161,16 @@ describe('a call', () => {
     expect(broken([put('k', 0, 4_000), put('k', 1, 12_000), put('other', 3_000, 8_000)])).toEqual([])
   })
 
+  it('enters its next queue after a call ahead has failed, but gains no time from that failure', () => {
+    const put = (key, start, end, more) => call(ann, 'put', start, end, { space: 'b', key, ...more })
+    const calls = [
+      put('k', 0, 4_000, { ...failure('expired'), mayFailWith: ['expired'] }),
+      put('k', 1, 9_000),
+    ]
+    expect(broken([...calls, put('other', 3_000, 4_500)])).toEqual([])
+    expect(broken(calls)).toEqual(['a call exceeds its bound'])
+  })
+
   it('may wait beside hanging nodes only for earlier updates of its own key that write nothing', () => {
     const faults = [fault('pause-nodes', 0, 12_000)]
     const behind = (key, start, pausedMs) => [

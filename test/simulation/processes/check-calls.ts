@@ -56,18 +56,23 @@ function isLate(call: Call, history: History, plan: Plan, successes: readonly Ca
     endedAt - from - pausedMs - history.tierMs(call, from) > ms + extraMs + slackMs
   if (boundMs !== undefined) return exceeds(startedAt, boundMs)
   if (!exceeds(startedAt, defaultTimeoutMs)) return false
-  return exceeds(lastMove(call, successes), defaultTimeoutMs) || exceeds(startedAt, burstMsMax)
+  return exceeds(lastMove(call, history, successes), defaultTimeoutMs) || exceeds(startedAt, burstMsMax)
 }
 
 /**
  * Returns when a call that may have been ahead of this one last succeeded. In each queue, those are the calls
- * that had started when this one left the previous queue. Calls that merely pass it are no progress.
+ * that had started when this one left the previous queue. Calls that merely pass it are no progress. Nor are
+ * those that fail, but it leaves its key's queue only after them.
  */
-function lastMove(call: Call, successes: readonly Call[]): Millis {
+function lastMove(call: Call, history: History, successes: readonly Call[]): Millis {
   const others = successes.filter((other) => other.end < call.end && mayShareQueue(call, other))
+  const leftKeyAt = history.calls
+    .filter((other) => other.client === call.client && other.end < call.end && isAheadInKey(call, other))
+    .reduce((last, { endedAt }) => Math.max(last, endedAt), call.startedAt)
   let movedAt = call.startedAt
   for (let queue = 0; queue < queuesMax; queue++) {
-    const ahead = others.filter(({ startedAt }) => startedAt <= movedAt)
+    const enteredAt = queue === 0 ? movedAt : Math.max(movedAt, leftKeyAt)
+    const ahead = others.filter(({ startedAt }) => startedAt <= enteredAt)
     movedAt = ahead.reduce((last, { endedAt }) => Math.max(last, endedAt), movedAt)
   }
   return movedAt
