@@ -91,7 +91,7 @@ const pinned = [
   9_192_522,
   // Beside a hung node, aborted puts stay in flight.
   9_200_168,
-  // An update waits behind one that expires, and then for the function of a transaction that was called later.
+  // An update waits behind one that expires, and then for the function of a later transaction.
   9_210_713,
   // The timer of a transaction that had timed out kept a closed process alive.
   9_193_347,
