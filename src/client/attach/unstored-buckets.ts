@@ -7,6 +7,7 @@
 import { withQuorums } from '../../actors/current-quorums.js'
 import { RingspunError } from '../../base/errors.js'
 import { bucketOf } from '../../base/internal-key.js'
+import { isPreviousHolder } from '../../base/previous-release.js'
 import { attempt } from '../../base/system/attempt.js'
 import type { RequestId } from '../../base/units.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
@@ -17,7 +18,7 @@ import { conformed } from '../catalog/conform.js'
 import type { Given } from '../catalog/given-properties.js'
 import { isPlainCache } from '../catalog/internal-buckets.js'
 import { keepQuorums, type StoredQuorums } from '../catalog/stored-quorums.js'
-import { refusedPut } from '../catalog/write-gate.js'
+import { refusedRequest } from '../catalog/write-gate.js'
 import { bucketOfRequest } from '../home/catching-up.js'
 import type { UnstoredProperties } from '../requests/deferred-requests.js'
 import type { BucketStored, Failure } from './handle.js'
@@ -165,9 +166,8 @@ export class UnstoredBuckets implements UnstoredProperties {
     const bucket = this.unstored.size === 0 ? undefined : this.unstored.get(name)
     if (bucket === undefined || bucket.changes.every(({ properties }) => isPlainCache(name, properties)))
       return false
-    const isRecording = bucket.changes.some(({ isWritten }) => isWritten)
     const awaitsQuorums = this.storedQuorums.has(name) || this.ports.buckets.isManaged(name)
-    return this.ports.hasDirectory || isRecording || awaitsQuorums
+    return this.ports.hasDirectory || bucket.isFirst || awaitsQuorums
   }
 
   retry(name: string): void {
@@ -221,7 +221,9 @@ export class UnstoredBuckets implements UnstoredProperties {
       failure: undefined,
     }
     this.unstored.set(name, bucket)
-    bucket.isFirst ||= change.isWritten === true
+    // Such a holder may already have the bucket with siblings, without having announced it.
+    const mayBeRefused = change.properties.exact === true && isPreviousHolder(this.ports.buckets.settings)
+    bucket.isFirst ||= change.isWritten === true || mayBeRefused
     bucket.changes.push(change)
     this.storeNext(name, bucket)
   }
@@ -267,9 +269,12 @@ export class UnstoredBuckets implements UnstoredProperties {
     if (kept.length < bucket.changes.length) this.revert(name, bucket, failure, kept)
   }
 
-  private refuse(envelope: Envelope, { code, reason }: NotStored): void {
-    if (envelope.message.type !== 'put') return this.ports.send(envelope)
-    this.ports.reply(refusedPut(envelope, code, reason))
+  /** A get goes ahead, unless it is an exact one that could discard the siblings of the stored bucket. */
+  private refuse(envelope: Envelope, { code, reason, stored }: NotStored): void {
+    const { message } = envelope
+    if (message.type === 'get' && (!isExact(message) || stored === undefined || stored.exact === true))
+      this.ports.send(envelope)
+    else this.ports.reply(refusedRequest(envelope, code, reason))
   }
 
   /** Invalid properties are never stored, so the next call that opens or changes the bucket discards them. */

@@ -24,12 +24,15 @@ type Refusal = readonly [code: ErrorCode, because: string]
 export function refusesWrite(ports: GatePorts, envelope: Envelope): boolean {
   const refusal = envelope.message.type === 'put' ? refusalOf(ports, envelope.message) : undefined
   // The caller is still sending the request, and may retry it without a pause.
-  if (refusal !== undefined) void pace.resolve(refusedPut(envelope, ...refusal)).then(ports.reply)
+  if (refusal !== undefined) void pace.resolve(refusedRequest(envelope, ...refusal)).then(ports.reply)
   return refusal !== undefined
 }
 
-export function refusedPut({ from, to, request }: Envelope, code: ErrorCode, because: string): Envelope {
-  return new PlainEnvelope(from, to, request, 0, { type: 'put-failed', code, details: { because } })
+/** Returns the response that refuses a get or a put. */
+export function refusedRequest(envelope: Envelope, code: ErrorCode, because: string): Envelope {
+  const { from, to, request, message } = envelope
+  const type = message.type === 'get' ? 'get-failed' : 'put-failed'
+  return new PlainEnvelope(from, to, request, 0, { type, code, details: { because } })
 }
 
 /** Most writes go to the bucket of the previous one, and a new string would be hashed for each lookup. */

@@ -13,7 +13,7 @@ import { conformed } from '../../client/catalog/conform.js'
 import { definedOf, type Given } from '../../client/catalog/given-properties.js'
 import { isManaged } from '../../client/catalog/internal-buckets.js'
 import { keepQuorums, type StoredQuorums } from '../../client/catalog/stored-quorums.js'
-import { type GatePorts, refusedPut, refusesWrite } from '../../client/catalog/write-gate.js'
+import { type GatePorts, refusedRequest, refusesWrite } from '../../client/catalog/write-gate.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { DiskSteps } from '../../storage/disk-steps.js'
 
@@ -128,7 +128,7 @@ export class LocalCatalog implements GatePorts {
       for (const waiting of held.requests.splice(0)) {
         const request = held.isFirst ? conformed(waiting, this.propertiesOf(name)) : waiting
         if (error && request.message.type === 'put')
-          this.reply(refusedPut(request, error.code, error.message))
+          this.reply(refusedRequest(request, error.code, error.message))
         else if (!this.intercept(request)) this.send(request)
       }
     }

@@ -26,8 +26,8 @@ function open(settings = settingsOf()) {
     reply: (response) => void replies.push(response),
     logError: () => {},
   })
-  const submit = (type: 'put' | 'get', bucket = 'b') => {
-    const request = { ...requestOf(type, bucket), request: requests.size + 1 }
+  const submit = (type: 'put' | 'get', bucket = 'b', fields = {}) => {
+    const request = { ...requestOf(type, bucket, fields), request: requests.size + 1 }
     requests.set(request.request, request)
     if (!unstored.intercept(request)) send(request)
   }
@@ -116,5 +116,28 @@ test('a read waits for the mode of a bucket that is being stored', () => {
   submit('get')
   expect(sent).toEqual([])
   respond()
+  expect(sent).toEqual(['get'])
+})
+
+test('under a holder of 0.9.0, an exact read is never sent to a bucket that turns out to have siblings', () => {
+  const { unstored, sent, replies, submit, respond } = open({ ...settingsOf(), passed: undefined })
+  unstored.use('b', { exact: true }, {})
+  for (let call = 0; call < 2; call++) {
+    submit('get', 'b', { w: 2 })
+    respond({ code: 'option-invalid', reason: 'not exact', details: {}, stored: {} })
+  }
+  expect([sent, codesOf(replies)]).toEqual([[], ['option-invalid', 'option-invalid']])
+  expect(replies[0].message.type).toBe('get-failed')
+})
+
+test.each([
+  ['has stored the bucket', undefined],
+  ['cannot store a new bucket', diskFull],
+  ['cannot store the change of an exact bucket', { ...diskFull, stored: { exact: true } }],
+])('an exact read goes ahead once a holder of 0.9.0 %s', (_, failure) => {
+  const { unstored, sent, submit, respond } = open({ ...settingsOf(), passed: undefined })
+  unstored.use('b', { exact: true }, {})
+  submit('get', 'b', { w: 2 })
+  respond(failure)
   expect(sent).toEqual(['get'])
 })
