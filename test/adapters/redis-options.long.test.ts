@@ -58,6 +58,8 @@ describe.skipIf(!hasRedis).each(Object.entries(clients))('the Redis tier on %s',
     expect(await there.tier.get('ann', signal)).toBeUndefined()
     await here.tier.set('ann', 'Oslo', kept, signal)
     expect((await there.tier.get('ann', signal))?.value).toBe('Oslo')
+    // Keys and tags are reported independently, in either order.
+    await expect.poll(() => there.changes, { timeout: 30_000 }).toEqual([{ keys: ['ann'] }])
     await here.tier.invalidate(['tag'], 'gone', signal)
     await expect
       .poll(() => there.changes, { timeout: 30_000 })
