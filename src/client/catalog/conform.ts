@@ -1,26 +1,9 @@
-// Adapts the requests that were built for a draft. Another program may have created the bucket first, with
-// other defaults.
-//
-// Invariant: no request reaches the nodes in a draft's mode, because even a get could then discard siblings.
+// Adapts a request to the bucket as it is now. It was built for a draft that another program has created with
+// other defaults, or before its bucket became exact.
 
-import { asOrdinaryGet, withMessage } from '../../actors/current-quorums.js'
+import { withMessage } from '../../actors/current-quorums.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
-import type { Get } from '../../core/protocol/read.js'
 import type { BucketProperties } from '../api/api.js'
-import type { CatalogAccess } from '../cluster/core.js'
-import type { DraftReads } from '../requests/open-request.js'
-import { writtenBucket } from './write-gate.js'
-
-/** A get cannot wait for its bucket to be stored, because reading leaves the mode open. */
-export function draftReads(catalog: Pick<CatalogAccess, 'propertiesOf' | 'isDraft'>): DraftReads {
-  return {
-    probeFor(request) {
-      if (!catalog.isDraft(writtenBucket(request.message.key))) return undefined
-      return withMessage<Get>(request, { ...asOrdinaryGet(request).message, conflicts: 'siblings' })
-    },
-    afterProbe: (probe) => conformed(probe, catalog.propertiesOf(writtenBucket(probe.message.key))),
-  }
-}
 
 /** Returns the request itself if it was built for a bucket of this kind. */
 export function conformed(request: Envelope, properties: BucketProperties): Envelope {

@@ -38,12 +38,12 @@ export interface WriteReader<R> {
 /** Returns the request in its bucket's current generation, or undefined if it stays in its own. */
 export type FollowClear = (request: Put | Get) => Put | Get | undefined
 
-/** A get of a draft starts as a *probe*: an ordinary read that keeps all siblings, whatever the mode is. */
+/** A get of a draft starts as an ordinary read, which keeps all siblings, whatever the mode is. */
 export interface DraftReads {
   /** Returns undefined unless the bucket is a draft. */
-  probeFor(request: Envelope<Get>): Envelope | undefined
-  /** Returns the get in the mode of the bucket, which a probe has found to be written. */
-  afterProbe(probe: Envelope<Get>): Envelope
+  withoutMode(request: Envelope<Get>): Envelope | undefined
+  /** Returns the get in the mode of the bucket, which the ordinary read has found to be written. */
+  withMode(request: Envelope<Get>): Envelope
 }
 
 /** The requests that change nothing, and are therefore safe to resend. */
@@ -86,7 +86,7 @@ export class OpenRequest {
   private doubt: PutFailed | undefined
   /** A get is repeated once. Any further clear took effect during the call, so the key was absent then. */
   private wasRepeated = false
-  private isProbe = false
+  private readsDraft = false
 
   constructor(
     readonly resolve: (result: never) => void,
@@ -155,18 +155,18 @@ export class OpenRequest {
     return moved !== undefined
   }
 
-  probeIfDraft(drafts: DraftReads | undefined): void {
-    const probe = this.message.type === 'get' ? drafts?.probeFor(this.envelope as Envelope<Get>) : undefined
-    if (probe === undefined) return
-    this.envelope = probe
-    this.isProbe = true
+  adaptToDraft(drafts: DraftReads | undefined): void {
+    const read = this.message.type === 'get' ? drafts?.withoutMode(this.envelope as Envelope<Get>) : undefined
+    if (read === undefined) return
+    this.envelope = read
+    this.readsDraft = true
   }
 
-  /** Whether a probe has found something, so that the request is now ready to be sent again. */
-  retriesAfterProbe(response: ClientMessage, drafts: DraftReads | undefined): boolean {
-    if (!this.isProbe || response.type !== 'get-answered' || response.object === undefined) return false
-    this.isProbe = false
-    this.envelope = (drafts as DraftReads).afterProbe(this.envelope as Envelope<Get>)
+  /** Whether the get of a draft has found something, so that the request is now ready to be sent again. */
+  retriesWithMode(response: ClientMessage, drafts: DraftReads | undefined): boolean {
+    if (!this.readsDraft || response.type !== 'get-answered' || response.object === undefined) return false
+    this.readsDraft = false
+    this.envelope = (drafts as DraftReads).withMode(this.envelope as Envelope<Get>)
     return true
   }
 

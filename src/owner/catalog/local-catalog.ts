@@ -13,7 +13,7 @@ import { conformed } from '../../client/catalog/conform.js'
 import { definedOf, type Given } from '../../client/catalog/given-properties.js'
 import { isManaged } from '../../client/catalog/internal-buckets.js'
 import { keepQuorums, type StoredQuorums } from '../../client/catalog/stored-quorums.js'
-import { type GatePorts, refusedRequest, refusesWrite } from '../../client/catalog/write-gate.js'
+import { type GatePorts, interceptsWrite, refusedRequest } from '../../client/catalog/write-gate.js'
 import type { Envelope } from '../../core/protocol/envelope.js'
 import type { DiskSteps } from '../../storage/disk-steps.js'
 
@@ -97,9 +97,13 @@ export class LocalCatalog implements GatePorts {
     if (this.buckets.isUnwritten(name) && this.buckets.drafts.appliesTo(name)) this.record(name)
   }
 
-  /** Returns true if the request was refused or has to wait. */
+  /** Returns true if the request was refused, was replaced or has to wait. */
   intercept(envelope: Envelope): boolean {
-    return this.holds(envelope) || refusesWrite(this, envelope) || this.holds(envelope)
+    return this.holds(envelope) || interceptsWrite(this, envelope) || this.holds(envelope)
+  }
+
+  submit(request: Envelope): void {
+    if (!this.intercept(request)) this.send(request)
   }
 
   /** Whether the bucket's writes wait until its properties are stored. */
@@ -129,7 +133,7 @@ export class LocalCatalog implements GatePorts {
         const request = held.isFirst ? conformed(waiting, this.propertiesOf(name)) : waiting
         if (error && request.message.type === 'put')
           this.reply(refusedRequest(request, error.code, error.message))
-        else if (!this.intercept(request)) this.send(request)
+        else this.submit(request)
       }
     }
     stored.then(() => ended(), ended)

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { bucketPrefix } from '../../../dist/base/internal-key.js'
-import { draftReads } from '../../../dist/client/catalog/conform.js'
+import { draftReads } from '../../../dist/client/catalog/draft-reads.js'
 import { Meter } from '../../../dist/client/requests/meter.js'
 import { Requests } from '../../../dist/client/requests/requests.js'
 import { Counters, createCounters } from '../../../dist/runtime/shared/counters.js'
@@ -24,14 +24,14 @@ async function requestsOf({ isDraft, object }) {
   return sent
 }
 
-const [probe, get] = [
+const [ordinary, get] = [
   ['siblings', undefined],
   ['last-write-wins', 2],
 ]
 
 test('a get of a draft is repeated once, and only if it has found a value', async () => {
-  expect(await requestsOf({ isDraft: true })).toEqual([probe])
-  expect(await requestsOf({ isDraft: true, object: { siblings: [] } })).toEqual([probe, get])
+  expect(await requestsOf({ isDraft: true })).toEqual([ordinary])
+  expect(await requestsOf({ isDraft: true, object: { siblings: [] } })).toEqual([ordinary, get])
 })
 
 test('a get of a stored bucket is sent as it is', async () => {

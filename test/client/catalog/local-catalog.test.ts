@@ -13,11 +13,15 @@ function open() {
   /** Each request that has left, with the bucket's properties on disk at that moment. */
   const sent: [type: string, stored: unknown][] = []
   const replies: Envelope[] = []
-  const send = ({ message }: Envelope) => void sent.push([message.type, disk.given.get('b')])
+  const messages = []
+  const send = ({ message }: Envelope) => {
+    sent.push([message.type, disk.given.get('b')])
+    messages.push(message)
+  }
   const catalog = new LocalCatalog(buckets, send, (reply) => replies.push(reply))
   const submit = (request: Envelope) => catalog.intercept(request) || send(request)
   const refusals = () => expect.poll(() => codesOf(replies), { interval: 2, timeout: 10_000 })
-  return { disk, buckets, catalog, sent, refusals, submit }
+  return { disk, buckets, catalog, sent, messages, refusals, submit }
 }
 
 describe('new properties', () => {
@@ -93,12 +97,31 @@ describe('the write gate', () => {
     await refusals().toEqual(['bucket-dropped', 'bucket-dropped'])
   })
 
-  test('refuses a write that was created before its bucket became exact', async () => {
-    const { buckets, sent, refusals, submit } = open()
+  test('makes a write exact that was created before its bucket became so, unless it is a merge', () => {
+    const { buckets, messages, submit } = open()
     buckets.set('b', { exact: true })
-    for (const exact of [false, true]) submit(requestOf('put', 'b', { exact }))
-    expect(sent).toHaveLength(1)
+    for (const change of ['value', 'merge']) submit(requestOf('put', 'b', { change }))
+    expect(messages).toMatchObject([
+      { change: 'value', exact: true, conflicts: 'last-write-wins', w: 2, dw: 2, pw: 2 },
+      { change: 'merge', exact: false },
+    ])
+  })
+
+  test('refuses an exact write to a bucket that is not exact', async () => {
+    const { buckets, sent, refusals, submit } = open()
+    buckets.set('b', { ttl: 1 })
+    submit(requestOf('put', 'b', { exact: true }))
+    expect(sent).toEqual([])
     await refusals().toEqual(['unavailable'])
+  })
+
+  test('holds a read until it knows the mode of a bucket that is being created', async () => {
+    const { buckets, catalog, sent, submit } = open()
+    catalog.endDraft('b')
+    submit(requestOf('get', 'b'))
+    expect(sent).toEqual([])
+    await buckets.queue.drained()
+    expect(sent).toEqual([['get', siblings]])
   })
 
   test('checks a waiting write again when it is released', async () => {
