@@ -1,6 +1,7 @@
 // Upgrades and rolls back three workers under PM2, with traffic (shop.mjs, traffic.mjs). No request may
 // fail, except for the writes in flight when a holder is killed, and nothing acknowledged may be lost.
-// It prints the slowest request of each kind. A busy machine needs a longer --timeout than the default.
+// It prints the slowest request of each kind. Calls have the default timeout, except on a machine that takes
+// more than 30 ms to start Node.js. A busy machine needs a longer --timeout.
 //
 //     node scripts/upgrades/check-upgrades.mjs [SCENARIO ...] [--commit HASH]... [--timeout MS]
 //
@@ -11,7 +12,7 @@
 //     cores           8 nodes on a machine with 8 cores, instead of 3 nodes
 //     kill, absent    the holder is killed between the install and the reload, or while the package is absent
 
-import { execFile } from 'node:child_process'
+import { execFile, execFileSync } from 'node:child_process'
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { rename, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -38,11 +39,25 @@ const env = {
 const run = (command, args, cwd = home) => promisify(execFile)(command, args, { cwd, env, timeout: 300_000 })
 const pm2 = (...args) => run(join(home, 'tools/node_modules/.bin/pm2'), args)
 
+/** A handover starts a process, so its time grows with that of a bare Node.js. Undefined is the default. */
+function timeoutForMachine() {
+  const startMs = Array.from({ length: 5 }, () => {
+    const startedAt = performance.now()
+    execFileSync(process.execPath, ['-e', ''])
+    return performance.now() - startedAt
+  })
+  const slowdown = Math.min(...startMs) / 30
+  return slowdown > 1 ? Math.round(5_000 * slowdown) : undefined
+}
+
+const timeout = given.timeout ? Number(given.timeout) : timeoutForMachine()
+console.log(`  timeout of calls: ${timeout ? `${timeout} ms` : 'the default'}`)
+
 async function startShop(app, modifiers) {
   const settings = {
     memory: modifiers.includes('socket') ? 'socket' : undefined,
     nodes: modifiers.includes('cores') ? cores : 3,
-    timeout: given.timeout && Number(given.timeout),
+    timeout,
   }
   cpSync(new URL('shop.mjs', import.meta.url), join(app, 'shop.mjs'))
   const shop = {
