@@ -182,17 +182,20 @@ export class UnstoredBuckets implements UnstoredProperties {
 
   /** Hands the changes to this attachment's replacement. `Requests` moves or fails the waiting requests. */
   moveTo(next: UnstoredBuckets): void {
-    // A draft without options is not in buckets.json.
-    const { drafts, creations } = this.ports.buckets
-    for (const [name, { defaults }] of drafts)
-      if ((next.ports.buckets.creations.get(name) ?? 0) <= (creations.get(name) ?? 0))
-        attempt(() => next.use(name, {}, defaults))
-    for (const [name, { changes }] of this.unstored) {
+    for (const [name, { changes, isFirst }] of this.unstored) {
       for (const change of changes) {
         next.reapply(name, change)
-        next.enqueue(name, change)
+        next.enqueue(name, change, isFirst)
       }
     }
+    // A draft without options is not in buckets.json. The others have just been opened with their options.
+    const { drafts, creations } = this.ports.buckets
+    for (const [name, { defaults }] of drafts)
+      if (
+        !this.unstored.has(name) &&
+        (next.ports.buckets.creations.get(name) ?? 0) <= (creations.get(name) ?? 0)
+      )
+        attempt(() => next.use(name, {}, defaults))
     this.unstored.clear()
   }
 
@@ -212,7 +215,7 @@ export class UnstoredBuckets implements UnstoredProperties {
     if (before !== undefined) keepQuorums(this.storedQuorums, name, before, after)
   }
 
-  private enqueue(name: string, change: PropertyChange): void {
+  private enqueue(name: string, change: PropertyChange, isFirst = change.isWritten === true): void {
     const bucket = this.unstored.get(name) ?? {
       changes: [],
       waiting: [],
@@ -223,7 +226,7 @@ export class UnstoredBuckets implements UnstoredProperties {
     this.unstored.set(name, bucket)
     // Such a holder may already have the bucket with siblings, without having announced it.
     const mayBeRefused = change.properties.exact === true && isPreviousHolder(this.ports.buckets.settings)
-    bucket.isFirst ||= change.isWritten === true || mayBeRefused
+    bucket.isFirst ||= isFirst || mayBeRefused
     bucket.changes.push(change)
     this.storeNext(name, bucket)
   }

@@ -141,3 +141,20 @@ test.each([
   respond(failure)
   expect(sent).toEqual(['get'])
 })
+
+test('a holder of 0.9.0 that takes over learns of a new bucket only with its options', () => {
+  const [last, next] = [open(), open({ ...settingsOf(), passed: undefined })]
+  last.unstored.use('b', { exact: true }, {})
+  last.unstored.moveTo(next.unstored)
+  expect(next.asked.map(({ properties }) => properties)).toEqual([{ exact: true }])
+})
+
+test('an exact read that waits for a holder of 0.9.0 also waits for its successor', () => {
+  const [last, next] = [open({ ...settingsOf(), passed: undefined }), open()]
+  last.unstored.use('b', { exact: true }, {})
+  next.buckets.reset('b', {})
+  last.unstored.moveTo(next.unstored)
+  next.submit('get', 'b', { w: 2 })
+  next.respond({ code: 'option-invalid', reason: 'not exact', details: {}, stored: {} })
+  expect([next.sent, codesOf(next.replies)]).toEqual([[], ['option-invalid']])
+})
