@@ -15,6 +15,8 @@ export type BackupSource = ClusterHandle | ClusterOptions
 export interface BackupTask {
   readonly source: BackupSource
   readonly only: string | undefined
+  /** Whether the caller knows the bucket `only`. Other threads do not learn of a draft without options. */
+  readonly exists?: boolean
   readonly skipsCorrupt?: boolean
 }
 
@@ -25,7 +27,7 @@ export function giveBackup(task: BackupTask & { readonly port: MessagePort }, op
 }
 
 async function* framesOf(
-  { source, only, skipsCorrupt }: BackupTask,
+  { source, only, exists, skipsCorrupt }: BackupTask,
   port: MessagePort,
   open: Open,
 ): AsyncGenerator<Buffer, Summary & { readonly bytes: number }> {
@@ -33,6 +35,7 @@ async function* framesOf(
   // The reader may have stopped, and may never ask for more.
   const unsubscribe = cluster.core.atClose(() => port.close())
   try {
+    if (exists) cluster.core.current.propertiesOf(only as string)
     return yield* backupOf(cluster, only, skipsCorrupt)
   } finally {
     unsubscribe()

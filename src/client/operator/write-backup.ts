@@ -21,11 +21,12 @@ import type { BackupSource, BackupTask } from './backup-thread.js'
  * just that bucket, even if it is memory-only.
  */
 export function backupInThread(
-  cluster: Pick<Cluster, 'handle'>,
+  cluster: Pick<Cluster, 'handle' | 'buckets'>,
   only?: string,
   skipsCorrupt = false,
 ): AsyncGenerator<Buffer, Summary & { readonly bytes: number }> {
-  return framesOf({ source: cluster.handle(), only, skipsCorrupt })
+  const exists = cluster.buckets().some(({ name }) => name === only)
+  return framesOf({ source: cluster.handle(), only, exists, skipsCorrupt })
 }
 
 function framesOf(task: BackupTask): AsyncGenerator<Buffer, Summary & { readonly bytes: number }> {

@@ -101,6 +101,13 @@ test('a killed command leaves no partial result that looks complete', async () =
   }
 }, 600_000)
 
+test('a new server exports its unwritten default bucket, and refuses an unknown one', async () => {
+  const { port } = await serve('--dir', join(temporary(), 'data'))
+  const exported = (bucket) => ringspun('export', bucket, '--port', String(port))
+  expect(exported('default')).toMatchObject({ status: 0, stdout: '' })
+  expect(exported('unknown').stderr).toContain('there is no bucket unknown')
+})
+
 test('the command line backs up a server by port or by directory, and refuses incomplete input', async () => {
   const folder = temporary()
   const at = (name: string) => join(folder, name)
