@@ -15,8 +15,6 @@ export type BackupSource = ClusterHandle | ClusterOptions
 export interface BackupTask {
   readonly source: BackupSource
   readonly only: string | undefined
-  /** Whether the caller knows the bucket `only`. Other threads do not learn of a draft without options. */
-  readonly exists?: boolean
   readonly skipsCorrupt?: boolean
 }
 
@@ -27,7 +25,7 @@ export function giveBackup(task: BackupTask & { readonly port: MessagePort }, op
 }
 
 async function* framesOf(
-  { source, only, exists, skipsCorrupt }: BackupTask,
+  { source, only, skipsCorrupt }: BackupTask,
   port: MessagePort,
   open: Open,
 ): AsyncGenerator<Buffer, Summary & { readonly bytes: number }> {
@@ -35,7 +33,6 @@ async function* framesOf(
   // The reader may have stopped, and may never ask for more.
   const unsubscribe = cluster.core.atClose(() => port.close())
   try {
-    if (exists) cluster.core.current.propertiesOf(only as string)
     return yield* backupOf(cluster, only, skipsCorrupt)
   } finally {
     unsubscribe()

@@ -22,7 +22,7 @@ import { FrameWriter, type Summary } from '../../storage/backup/frames.js'
 import { receiptsBucket } from '../../transactions/ports.js'
 import type { Snapshot, SnapshotObject } from '../../transactions/snapshot.js'
 import type { BucketProperties, ClusterOptions } from '../api/api.js'
-import { isBucketName, isCacheBucket, isDatabaseBucket } from '../arguments/keys.js'
+import { isBucketName, isCacheBucket, isDatabaseBucket, isSelectable } from '../arguments/keys.js'
 import { noOptions } from '../arguments/option-checks.js'
 import { defaultNames } from '../arguments/options.js'
 import { countPartitions, partitionsFrom } from '../bucket/partition-counts.js'
@@ -93,8 +93,9 @@ async function backedUp(cluster: ClusterBase, stored: readonly string[]): Promis
   return stored.filter((name) => isBackedUp(name) && (hasIds || name !== receiptsBucket))
 }
 
+/** Redis databases always exist, even before their first write. */
 function knownBucket(name: string, cluster: ClusterBase, stored: readonly string[]): string {
-  if (cluster.hasBucket(name) || stored.includes(name)) return name
+  if (isSelectable(name) || cluster.hasBucket(name) || stored.includes(name)) return name
   const own = stored.filter((each) => isBucketName(each) || isDatabaseBucket(each))
   const others = own.length === 0 ? 'none' : own.slice(0, 20).join(', ')
   throw new RingspunError('option-invalid', `there is no bucket ${name}; there are: ${others}`, {

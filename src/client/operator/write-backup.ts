@@ -21,12 +21,11 @@ import type { BackupSource, BackupTask } from './backup-thread.js'
  * just that bucket, even if it is memory-only.
  */
 export function backupInThread(
-  cluster: Pick<Cluster, 'handle' | 'buckets'>,
+  cluster: Pick<Cluster, 'handle'>,
   only?: string,
   skipsCorrupt = false,
 ): AsyncGenerator<Buffer, Summary & { readonly bytes: number }> {
-  const exists = cluster.buckets().some(({ name }) => name === only)
-  return framesOf({ source: cluster.handle(), only, exists, skipsCorrupt })
+  return framesOf({ source: cluster.handle(), only, skipsCorrupt })
 }
 
 function framesOf(task: BackupTask): AsyncGenerator<Buffer, Summary & { readonly bytes: number }> {

@@ -101,11 +101,17 @@ test('a killed command leaves no partial result that looks complete', async () =
   }
 }, 600_000)
 
-test('a new server exports its unwritten default bucket, and refuses an unknown one', async () => {
-  const { port } = await serve('--dir', join(temporary(), 'data'))
-  const exported = (bucket) => ringspun('export', bucket, '--port', String(port))
-  expect(exported('default')).toMatchObject({ status: 0, stdout: '' })
-  expect(exported('unknown').stderr).toContain('there is no bucket unknown')
+test('a new server exports its unwritten databases, and refuses an unknown bucket', async () => {
+  const dir = join(temporary(), 'data')
+  const { port } = await serve('--dir', dir)
+  for (const source of [
+    ['--port', String(port)],
+    ['--dir', dir],
+  ]) {
+    for (const database of ['default', '@1'])
+      expect(ringspun('export', database, ...source)).toMatchObject({ status: 0, stdout: '' })
+    expect(ringspun('export', 'unknown', ...source).stderr).toContain('there is no bucket unknown')
+  }
 })
 
 test('the command line backs up a server by port or by directory, and refuses incomplete input', async () => {
