@@ -10,7 +10,7 @@ const diskFull: NotStored = { code: 'storage-unavailable', reason: 'full', detai
 
 const defaults = { conflicts: 'siblings' } as const
 
-function open(settings = settingsOf()) {
+function open(settings = settingsOf(), hasDirectory = true) {
   const buckets = new Buckets(settings)
   const asked: { readonly properties: object; readonly done: (failure?: NotStored) => void }[] = []
   const sent: string[] = []
@@ -19,7 +19,7 @@ function open(settings = settingsOf()) {
   const send = ({ message }: Envelope) => void sent.push(message.type)
   const unstored = new UnstoredBuckets({
     buckets,
-    hasDirectory: true,
+    hasDirectory,
     store: (_name, { properties }, done) => void asked.push({ properties, done }),
     envelopeOf: (id) => requests.get(id),
     send,
@@ -157,4 +157,13 @@ test('an exact read that waits for a holder of 0.9.0 also waits for its successo
   next.submit('get', 'b', { w: 2 })
   next.respond({ code: 'option-invalid', reason: 'not exact', details: {}, stored: {} })
   expect([next.sent, codesOf(next.replies)]).toEqual([[], ['option-invalid']])
+})
+
+test('an exact read waits for a holder of 0.9.0 even without a directory', () => {
+  const { unstored, sent, submit, respond } = open({ ...settingsOf(), passed: undefined }, false)
+  unstored.use('b', { exact: true }, {})
+  submit('get', 'b', { w: 2 })
+  expect(sent).toEqual([])
+  respond()
+  expect(sent).toEqual(['get'])
 })

@@ -135,7 +135,7 @@ test.each([
   }
 })
 
-test('calls that are under way while another program creates their bucket keep its siblings', async () => {
+test('calls that are in flight while another program creates their bucket keep its siblings', async () => {
   const dir = sharedDirectory()
   const app = await open({ dir, shared: { lingerMs: 0, memory: 'socket' } })
   const calls = {

@@ -19,7 +19,7 @@ function open() {
     messages.push(message)
   }
   const catalog = new LocalCatalog(buckets, send, (reply) => replies.push(reply))
-  const submit = (request: Envelope) => catalog.intercept(request) || send(request)
+  const submit = (request: Envelope) => catalog.submit(request)
   const refusals = () => expect.poll(() => codesOf(replies), { interval: 2, timeout: 10_000 })
   return { disk, buckets, catalog, sent, messages, refusals, submit }
 }
